@@ -9,11 +9,13 @@ from msgspec.structs import replace
 
 from swarmlet.manifests import body
 from swarmlet.model.address import is_ip
-from swarmlet.model.network_spec import DOMAIN, Domain
+from swarmlet.model.network_spec import DOMAIN, Domain, is_private
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
 _MOST_NAME: Final = 254
+#: The private endings that no public one resembles; ``lan`` is too near to ``land`` and ``loan``.
+_DISTINCT_ENDINGS: Final = ("local", "localhost", "internal")
 _HINT: Final = "write shop.example.com, or with the program's port and a path shop.example.com:9000/admin"
 
 
@@ -46,6 +48,15 @@ def normal_name(text: str) -> str:
     if not re.match(DOMAIN, name):
         raise ValueError(f"{text[:60]!r} is no domain: write a name such as shop.example.com")
     return name
+
+
+def meant_local_name(name: str) -> str:
+    """Return the private name of which a public one is a misspelling, as ``shop.locl``; else nothing."""
+    import difflib  # noqa: PLC0415 - few deployments have domains
+
+    start, _, ending = name.rpartition(".")
+    near = () if is_private(name) else difflib.get_close_matches(ending, _DISTINCT_ENDINGS, 1, 0.8)
+    return f"{start}.{near[0]}" if near else ""
 
 
 def _in_punycode(name: str) -> str:

@@ -27,7 +27,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
     ``detail`` names the differences. ``order`` says which copy goes first in an update. ``nodes`` counts new
     replicas by node, as far as they have one; ``reason`` says why others wait. In a dry run ``unserved`` has
-    the published ports that the coordinator could not open now, with the reasons.
+    the published ports that the coordinator could not open now, with the reasons, and ``domains`` has the
+    addresses of the workload's domains, each with why the proxy would not serve it now.
     """
 
     name: str
@@ -39,6 +40,7 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     nodes: dict[str, int] = msgspec.field(default_factory=dict)
     reason: str = ""
     unserved: dict[int, str] = msgspec.field(default_factory=dict)
+    domains: dict[str, str] = msgspec.field(default_factory=dict)
 
 
 class DeploymentView(View, frozen=True, kw_only=True):

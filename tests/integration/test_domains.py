@@ -72,6 +72,7 @@ def until_served(home: Home, url: str) -> None:
 
 
 def test_the_first_domain_offers_the_proxy_which_needs_a_node_that_may_open_ports(cluster: Home) -> None:
+    assert f"web: {SHOP} would not be served: domains are off:" in cluster.deploy(shop(), "--dry-run")
     assert "domains are off:  stratoswarm domains on" in cluster.deploy(shop())
     for words, said in (((), "far, gate"), (("far",), "far --allow ports")):
         done = cluster.stratoswarm("domains", "on", *words)
@@ -109,6 +110,7 @@ def test_the_path_of_a_stopped_workload_is_closed_until_it_runs_again(cluster: H
     cluster.stratoswarm_ok("stop", "admin")
     eventually(lambda: owner.ask(f"{SHOP}/admin/a").status == 503, "the closed path")
     assert (cluster.visitor.ask(f"{SHOP}/admin").status, owner.ask(SHOP).json["name"]) == (403, "web")
+    assert f"admin would get {SHOP}/admin\n" in cluster.deploy(shop(), "--dry-run")
     cluster.deploy(shop())
     eventually(lambda: owner.ask(f"{SHOP}/admin").status == 200, "the path again")
     assert owner.ask(f"{SHOP}/admin").json["name"] == "admin"

@@ -118,6 +118,16 @@ def warn_taken(changes: Iterable[ChangeView], reporter: Reporter) -> None:
             )
 
 
+def tell_domains(changes: Iterable[ChangeView], reporter: Reporter) -> None:
+    """Name the domains of a dry run, and warn of those that the proxy would not serve."""
+    for change in changes:
+        for url, why in change.domains.items():
+            if why:
+                reporter.warn(f"{change.name}: {url} would not be served: {why}")
+            else:
+                reporter.say(f"{change.name} would get {url}")
+
+
 def check_free(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
     if any(port.publish for workload in request.workloads for port in workload.ports):

@@ -48,6 +48,8 @@ _MEANT: Final[Mapping[str, str]] = {
     "args": "command",
     "cmd": "command",
     "cpu": "cpus",
+    "domain": "x-domain",
+    "domains": "x-domain",
     "env": "environment",
     "health": "healthcheck",
     "memory": "mem_limit",

@@ -16,7 +16,7 @@ from swarmlet.cli.parser import parse
 from swarmlet.client.swarm import _workload_fields
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body
-from swarmlet.manifests.domains import domain_of
+from swarmlet.manifests.domains import domain_of, meant_local_name
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.network_spec import Domain, Upstream
 from swarmlet.model.spec import Mode
@@ -198,3 +198,15 @@ def test_run_makes_a_service_with_each_domain() -> None:
 def test_the_library_makes_a_service_of_a_workload_with_a_domain() -> None:
     assert "mode" not in _workload_fields("serve", None, None, {"domain": SHOP})
     assert _workload_fields("serve", None, None, {"domain": None})["mode"] == "batch"
+
+
+@pytest.mark.parametrize(
+    ("endings", "meant"),
+    [
+        ("locl loacl lcoal lokal locall", "shop.local"),
+        ("intenal internl", "shop.internal"),
+        ("local lan land loan legal social locker locus lol intel international hospital host com", ""),
+    ],
+)
+def test_a_misspelt_local_ending_gets_a_hint_and_a_public_one_none(endings: str, meant: str) -> None:
+    assert {meant_local_name(f"shop.{ending}") for ending in endings.split()} == {meant}

@@ -146,6 +146,7 @@ def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries
     """Show what would change and on which nodes; return the exit code, which says whether nodes fit."""
     _show(view, output, render)
     ports.warn_taken(view.items if tries_ports else (), render)
+    ports.tell_domains(view.items, render)
     homeless = [item for item in view.items if item.reason and not item.nodes]
     return Exit.NO_NODE_FITS if homeless else Exit.DONE
 

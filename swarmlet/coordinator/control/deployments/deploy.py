@@ -39,6 +39,7 @@ from swarmlet.coordinator.control.deployments.stored_specs import (
     sealer_for,
     unsealed_warnings,
 )
+from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.control.images.image_survey import PullTask
@@ -147,6 +148,7 @@ async def planned(
     warnings += await unsealed_warnings(context.services, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
     warnings += tuple(host_names.doubled(request.app, completed))
+    warnings += tuple(domain_claims.misspelt_endings(completed))
     warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
@@ -429,12 +431,16 @@ def _deployment_view(
 async def _dry_run_view(
     context: Context, request: DeployRequest, diffs: Sequence[Difference]
 ) -> DeploymentView:
-    """Return the changes of a dry run, with the published ports that would not open."""
-    view = _deployment_view(context, request, diffs, {})
+    """Return the changes of a dry run, with the domains, and the published ports that would not open."""
+    view, services = _deployment_view(context, request, diffs, {}), context.services
     items = [
         item
         if item.change in {Change.GONE, Change.REMOVE}
-        else replace(item, unserved=await context.services.publishing.unavailable(diff.spec))
+        else replace(
+            item,
+            unserved=await services.publishing.unavailable(diff.spec),
+            domains=domains_of(services).foreseen(diff.spec) if diff.spec.domains else {},
+        )
         for item, diff in zip(view.items, diffs, strict=True)
     ]
     return replace(view, items=tuple(items))

@@ -13,6 +13,7 @@ from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.store.work_commands import Adjust
 from swarmlet.errors import invalid_request
+from swarmlet.manifests.domains import meant_local_name
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
@@ -89,6 +90,13 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
                     f"{domain.name}{domain.path.rstrip('/')} gives the error 503, since {row.spec.own_name}"
                     " has it and is stopped; --prune gives the path up"
                 )
+
+
+def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[str]:
+    """Yield a warning for each domain whose ending is nearly one for the own network."""
+    for name in sorted({domain.name for spec in specs for domain in spec.domains or ()}):
+        if meant := meant_local_name(name):
+            yield f"{name} counts as a public name, which needs DNS: did you mean {meant}?"
 
 
 def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -> None:

@@ -468,6 +468,12 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
     assert "devices" in fault
 
 
+@pytest.mark.parametrize("key", ["domain", "domains"])
+def test_the_key_of_a_deploy_file_for_domains_is_refused_with_the_extension(key: str) -> None:
+    _, _, wrong = read_all(f"services: {{web: {{image: web, {key}: shop.local}}}}")
+    assert wrong == [f"1 services.web.{key} Compose has no such key; did you mean x-domain?"]
+
+
 def test_a_misspelt_key_is_refused_with_the_one_that_was_meant_and_a_new_one_is_left_out() -> None:
     _, lost, wrong = read_all("""
 service: {}

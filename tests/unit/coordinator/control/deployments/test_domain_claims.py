@@ -159,3 +159,16 @@ async def test_a_new_proxy_stops_the_one_that_failed_before_it(tmp_path) -> None
         rows = client.parts.cluster.workloads.values()
         assert {row.spec.name: row.stopping for row in rows} == {"first": True, "second": False}
         assert (await client.ask("GET", "/v1/domains"))[1]["proxy"]["workload_id"] == second["workload_id"]
+
+
+async def test_a_dry_run_names_domains_with_what_keeps_them_from_being_served(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        view = await deployed(client, at("web", "/a"), at("wiki", host="wiki.locl"), dry_run=True)
+    off = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
+    assert [item["domains"] for item in view["items"]] == [
+        {f"https://{SHOP}/a": off},
+        {"https://wiki.locl": off},
+    ]
+    assert view["warnings"] == [
+        "wiki.locl counts as a public name, which needs DNS: did you mean wiki.local?"
+    ]
