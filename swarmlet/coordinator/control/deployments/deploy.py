@@ -274,11 +274,7 @@ async def _completed(
     is_mixed = bool(request.compose and await older_coordinator(context.services))
     told: list[str] = []
     if context.access.scope or is_mixed:
-        why = (
-            "a coordinator is too old for it"
-            if is_mixed
-            else "only who may use the whole cluster gives domains"
-        )
+        why = "a coordinator is too old for it" if is_mixed else domain_claims.NOT_LIMITED
         named, told = domain_claims.without_implied(named, why)
     storable = await for_coordinators(context.services, await permitted(context, named))
     allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -19,6 +20,9 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Phase
 from swarmlet.model.workload import WorkloadSpec
+
+#: The reason why a limited person gets no domain.
+NOT_LIMITED: Final = "only who may use the whole cluster gives domains"
 
 
 def without_implied(specs: Sequence[WorkloadSpec], why: str) -> tuple[list[WorkloadSpec], list[str]]:
@@ -112,6 +116,23 @@ def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -
         if site.domain.name in names and owner_of(site.target.row.spec) != owner_of(spec):
             detail = f"the domain {site.domain.name} belongs to another application now"
             raise invalid_request(detail, f"deploy {spec.own_name} with another domain")
+
+
+def refuse_regained(
+    cluster: ClusterState, sites: Iterable[Site], row: WorkloadRecord, spec: WorkloadSpec
+) -> None:
+    """Refuse to run a version for a limited person if its workload would get a domain back by that.
+
+    Raises:
+        SwarmletError: ``SWL-608``: the workload has lost the domain, or another workload has its path.
+    """
+    if cluster is cluster.whole or not spec.domains:
+        return
+    taken = {place_of(site.domain) for site in sites if row.workload_id not in site.target.workload_ids}
+    for domain in spec.domains:
+        if domain not in (row.spec.domains or ()) or place_of(domain) in taken:
+            detail = f"{spec.own_name} would take the domain {domain.name} back, and {NOT_LIMITED}"
+            raise invalid_request(detail, "ask an administrator to do it")
 
 
 def _refuse_proxies(count: int) -> None:

@@ -10,7 +10,7 @@ from swarmlet.coordinator.control import lookup, volumes
 from swarmlet.coordinator.control.access.name_checks import refuse_in_place
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
-from swarmlet.coordinator.control.deployments.domain_claims import refuse_taken
+from swarmlet.coordinator.control.deployments.domain_claims import refuse_regained, refuse_taken
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again
@@ -39,7 +39,7 @@ from swarmlet.model.rollout import Phase, Rollout, sized
 from swarmlet.model.spec import Mode, Overlap
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 async def _apply_decision(
@@ -82,6 +82,13 @@ def _changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
     return row
 
 
+def _check_domains(context: Context, row: WorkloadRecord, spec: WorkloadSpec, replicas: int = 1) -> None:
+    """Refuse to run a stored version of a workload if the sender cannot give it its domains now."""
+    sites = context.services.network.directory.sites
+    refuse_regained(context.services.cluster, sites, row, spec)
+    refuse_taken(sites, spec, replicas)
+
+
 async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     """Set the number of replicas; those that stay are not touched."""
     row = _changeable(context, ref, "scaled")
@@ -93,7 +100,7 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
         detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
         raise invalid_request(detail, f"stratoswarm scale {name}={replicas}")
     if replicas:
-        refuse_taken(context.services.network.directory.sites, row.spec, replicas)
+        _check_domains(context, row, row.spec, replicas)
     intent = context.intent(ScaleRequest(replicas=replicas))
     return await _apply_decision(
         context, lambda row: (sized(row.rollout, row.numbers, replicas), row.version), row, intent
@@ -111,7 +118,7 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
         )
     env = context.services.cluster.version(row.workload_id).env
     wanted = row.wanted if replicas is None else replicas
-    refuse_taken(context.services.network.directory.sites, row.spec, wanted)
+    _check_domains(context, row, row.spec, wanted)
     # A user with a scope gives a workload no secret, and takes none from it.
     spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
     application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
@@ -148,7 +155,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             step = go_back(row, now_ms)
             earlier = context.services.cluster.version(row.workload_id, step.version).spec
             refuse_in_place(context.access, [earlier])
-            refuse_taken(context.services.network.directory.sites, earlier)
+            _check_domains(context, row, earlier)
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
         if action is UpdateAction.PAUSE and under_way:
