@@ -50,13 +50,28 @@ groups:
           summary: "Workloads that do not run yet ({{ $labels.state }}): {{ $value }}."
           description: See which with  stratoswarm ps, and why with  stratoswarm why NAME.
 
+      - alert: WorkDown
+        expr: stratoswarm_workloads_down > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Workloads that run nowhere, since their devices are down: {{ $value }}."
+          description: See which with  stratoswarm problems.
+
+      - alert: UpdateFailed
+        expr: stratoswarm_updates_failed > stratoswarm_updates_failed offset 15m
+        labels: {severity: warning}
+        annotations:
+          summary: An update has failed.
+          description: See which and why with  stratoswarm problems.
+
       # What failed is listed for a week: only what is new is news.
       - alert: WorkFailed
         expr: stratoswarm_workloads{state="failed"} > stratoswarm_workloads{state="failed"} offset 15m
         labels: {severity: warning}
         annotations:
-          summary: "Workloads that failed: {{ $value }}."
-          description: See which with  stratoswarm ps --all, and why with  stratoswarm logs NAME.
+          summary: A workload has failed.
+          description: See which with  stratoswarm problems, and why with  stratoswarm logs NAME.
 
       - alert: CoordinatorLowOnDisk
         expr: stratoswarm_disk_free_bytes / stratoswarm_disk_size_bytes < 0.05

@@ -25,7 +25,7 @@ from swarmlet.system import portable
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
 #: The command that a group stands for when it is typed alone.
-_DEFAULT_COMMANDS = {"domains": "ls"}
+_DEFAULT_COMMANDS = {"domains": "ls", "problems": "ls"}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -117,6 +117,7 @@ def build() -> Parser:
     _secrets(commands)
     _templates(commands)
     _python(commands)
+    _problems(commands)
     _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads")
     _admin(commands, "logs", "admin.workloads.logs.add_logs", "show what a workload wrote")
     _admin(commands, "exec", "admin.workloads.exec_command.add_exec", "run a command inside a replica")
@@ -258,6 +259,12 @@ def _domains(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.domains.add_root",
         "print the certificate that browsers need for https://NAME.local",
     )
+
+
+def _problems(commands: argparse._SubParsersAction[Parser]) -> None:
+    group = add_group(commands, "problems", "show what is wrong, by cause")
+    _admin(group, "ls", "admin.problems.add_ls", "list problems, the worst first; so does  problems  alone")
+    _admin(group, "dismiss", "admin.problems.add_dismiss", "hide a problem until it happens again")
 
 
 def _images(commands: argparse._SubParsersAction[Parser]) -> None:

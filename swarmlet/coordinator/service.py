@@ -27,6 +27,7 @@ from swarmlet.coordinator.authority.ca import Authority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.content_store import Content
+from swarmlet.coordinator.control import problems
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
@@ -307,7 +308,11 @@ class Coordinator:
                 api, self._services(), self._api_authority, self._api_hosts
             )
             loops += [start(PullLoop(services).run()), start(self._transfers.run())]
-            loops += [start(leased.run(services)), start(proxy_start.run(services))]
+            loops += [
+                start(leased.run(services)),
+                start(proxy_start.run(services)),
+                start(problems.run(services)),
+            ]
             loops += [start(self._node_updates.run()), start(pending_objects.run(services))]
             if self._group is not None:
                 self._group.on_changed = self._members.resettle

@@ -99,8 +99,18 @@ class PlaceRow(msgspec.Struct, frozen=True, gc=False):
     restarts: int = 0
 
 
+class Link(msgspec.Struct, frozen=True, gc=False):
+    """An address of a workload; ``tcp://`` is none for a browser.
+
+    With ``any_host``, every other name of the coordinator leads there too.
+    """
+
+    url: str
+    any_host: bool = False
+
+
 class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """A part of :class:`~swarmlet.model.views.WorkloadView`."""
+    """A part of :class:`~swarmlet.model.views.WorkloadView`; ``app`` is that of its ``spec``."""
 
     workload_id: str
     name: str
@@ -112,3 +122,11 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     spec: RunRow
     assignments: tuple[PlaceRow, ...]
     succeeded: int = 0
+    down: bool = False
+    app: str = ""
+    links: tuple[Link, ...] = ()
+
+
+def shown_state(state: WorkloadState, *, down: bool) -> str:
+    """Return the state of a workload for people."""
+    return "down" if down else state

@@ -20,6 +20,16 @@ def closed_ports(unserved: dict[int, str]) -> str:
     return ", ".join(f"port {port} of the coordinator is {why}" for port, why in sorted(unserved.items()))
 
 
+def usual_host(hosts: Sequence[str]) -> str:
+    """Return the first of a coordinator's hosts that other machines reach, or else any."""
+    return next((host for host in hosts if not is_loopback(host)), hosts[0] if hosts else "127.0.0.1")
+
+
+def host_of(port: Port, hosts: Sequence[str]) -> str:
+    """Return the host of a port that a coordinator with these ``hosts`` publishes."""
+    return port.address if port.address and port.address != ANY_IPV4 else usual_host(hosts)
+
+
 def reached_at(
     ports: Iterable[Port],
     unserved: Collection[int],
@@ -27,13 +37,11 @@ def reached_at(
     remark: Callable[[Port], str] = lambda _port: "",
 ) -> str:
     """Return the addresses of the published ports that are served by a coordinator with these ``hosts``."""
-    usual = next((host for host in hosts if not is_loopback(host)), hosts[0] if hosts else "127.0.0.1")
     texts = []
     for port in ports:
         if port.publish and port.publish not in unserved:
             remarks = ", ".join(filter(None, ("UDP" if port.is_udp else "", remark(port))))
-            host = port.address if port.address and port.address != ANY_IPV4 else usual
-            texts.append(f"{Address(host, port.publish)}{remarks and f' ({remarks})'}")
+            texts.append(f"{Address(host_of(port, hosts), port.publish)}{remarks and f' ({remarks})'}")
     return ", ".join(texts)
 
 

@@ -16,7 +16,7 @@ import enum
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.model.brief_views import MeshNodeView
+from swarmlet.model.brief_views import Link, MeshNodeView
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.responses import View
@@ -415,6 +415,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     and ``remedy`` the change that would let a node take it; lists lack both. ``spec.env`` has values only for
     an administrator who asks for this workload. ``update`` is set from the second version on. ``leaving`` are
     replicas that end once a copy on another node is healthy; ``stuck`` says why the last move failed.
+    ``down`` is true while all replicas are on nodes that are down; ``state`` then is what they reported last.
     """
 
     workload_id: str
@@ -443,6 +444,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
     agent_moved_to: int | UnsetType = UNSET  # the new port of the agent that gave one of them up
     network: NetworkView | UnsetType = UNSET  # lists lack it
+    down: bool = False
+    links: tuple[Link, ...] = ()  # its domains and published ports that are served
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

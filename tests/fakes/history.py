@@ -400,6 +400,10 @@ _MAKERS = (
         availability=rng.choice(list(Availability)),
     ),
     lambda rng, number, at_ms: c.SetPairing(at_ms=at_ms, actor="uid:0", on=rng.random() < 0.5),
+    lambda rng, number, at_ms: c.DismissProblem(
+        at_ms=at_ms, actor="uid:0", name="", symptoms=(f"s{rng.randrange(3)}",), undo=rng.random() < 0.3
+    ),
+    lambda rng, number, at_ms: c.ExpireDismissals(at_ms=at_ms, actor="coordinator", symptoms=("s0", "s1")),
     lambda rng, number, at_ms: c.RotateDataKey(at_ms=at_ms, actor="uid:0"),
     lambda rng, number, at_ms: submit(
         f"w{rng.randrange(4)}", at_ms=at_ms, name=f"n{rng.randrange(3)}",

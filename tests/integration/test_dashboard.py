@@ -148,14 +148,18 @@ def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     words = [str(BIN / command[0]), *command[1:], "--data-dir", str(world.directory / "shed")]
     world.start(words, "shed.log", SWARM_NODE_NAME="shed", SWARM_API_PORT="0")
     expect(page.get_by_role("heading", name="Joined")).to_be_visible()
-    page.get_by_role("link", name="shed").click()
+    page.get_by_label("How many devices").fill("5")
+    expect(page.locator("code", has_text="swarmlet join --token")).to_have_count(0)  # it admits one
+    page.get_by_label("How many devices").fill("1")
+    tab.open("").get_by_role("link", name="shed").click()
     button(page, "Remove ...")
     button(page, "Remove shed")
-    expect(page.get_by_role("heading", level=1)).to_contain_text("1 device")
+    expect(page.get_by_role("heading", name="Devices 1")).to_be_visible()
 
 
 def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> None:
-    page = tab.open("waiting")
+    page = tab.open("add")
+    page.get_by_role("link", name="Let devices ask to join").click()
     button(page, "Let them ask without one")
     command = page.locator("code", has_text="discover-and-join").inner_text().split()
     place = ["--cluster", f"127.0.0.1:{world.port}", "--data-dir", str(world.directory / "barn")]
@@ -175,7 +179,9 @@ def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> Non
 def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     page = tab.open("run")
     page.get_by_label("Command", exact=True).first.check()
-    page.get_by_role("textbox", name="Command").fill('sh -c \'echo "$0" $1; sleep 600\' "a  b" c\\ d')
+    page.get_by_role("textbox", name="Command").fill('for i in "a  b"; do echo "$i" c\\ d; done\nsleep 600')
+    expect(page.get_by_label("It is")).to_have_value("batch")
+    page.get_by_label("It is").select_option("service")
     page.get_by_role("textbox", name="Name").fill("clock")
     button(page, "Start")
     expect(page.get_by_role("heading", name="clock")).to_be_visible()
@@ -248,7 +254,7 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
     with Site(browser, address).tab() as tab:
         page = tab.open("workloads/talker")
         newest(page.get_by_role("region", name="Output"))
-        expect(page.get_by_role("navigation")).to_have_text("FleetWorkloadsEventsCoordinators")
+        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreCoordinators")
         expect(page.get_by_role("button", name=re.compile("Stop|Restart"))).to_have_count(0)
         tab.open("run")
         expect(page.get_by_role("heading", name="This page needs the role operator")).to_be_visible()
@@ -322,8 +328,8 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
     token = next(word for word in made.split() if word.startswith("swarm_api_"))
     with Site(browser, f"https://{API}/#t={token}").tab() as tab:
         page = tab.open("workloads")
-        expect(page.get_by_text("No work")).to_be_visible()
-        expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Workloads"])
+        expect(page.get_by_text("Nothing runs yet")).to_be_visible()
+        expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Apps"])
         page = tab.open("nodes/pi")
         expect(page.get_by_text("room=lab")).to_be_visible()
         expect(page.get_by_role("button", name="No new work")).to_have_count(0)
@@ -379,9 +385,17 @@ def test_finished_work_is_counted_and_what_failed_needs_a_look(world: World, tab
     expect(page.locator(".problems li", has_text="restless")).to_contain_text("starts again in")
     world.stratoswarm_ok("stop", "restless")
     expect(page.locator(".problems li", has_text="broken")).to_contain_text("replica 0 failed")
-    expect(page.get_by_role("heading", level=1)).to_have_text(
-        re.compile(r"^1 device, .*\d other things need a look$")
-    )
+    expect(page.get_by_role("heading", level=1)).to_have_text(re.compile(r"^\d problems$"))
+    button(page, "Put away: broken has failed")
+    expect(page.get_by_role("list", name="Problems")).not_to_contain_text("broken")
+    assert "broken" not in world.stratoswarm_ok("problems")
+    page.get_by_text("1 put away").click()
+    expect(page.get_by_role("list", name="Put away")).to_contain_text("put it away")
+    assert tab.findings() == []
+    button(page, "Show again: broken has failed")
+    expect(page.get_by_role("list", name="Problems")).to_contain_text("broken")
+    world.stratoswarm_ok("stop", "broken")
+    expect(page.get_by_role("main")).not_to_contain_text("broken")
     tab.open("workloads")
     button(page, "Show finished ones")
     expect(page.get_by_role("row", name=re.compile("^fine"))).to_contain_text("1/1")
@@ -399,9 +413,46 @@ def test_what_was_asked_for_is_in_words_and_its_command_can_be_pasted(world: Wor
     world.stratoswarm_ok("stop", "checked")
 
 
-def test_a_command_with_an_open_quote_is_not_sent(tab: Tab) -> None:
-    page = tab.open("run")
+def test_a_port_is_published_and_opened_in_a_tab(world: World, tab: Tab) -> None:
+    page, port = tab.open(""), free_port()
+    page.get_by_role("link", name="Run an app").click()
     page.get_by_label("Command", exact=True).first.check()
+    page.get_by_role("textbox", name="Command").fill(f"exec python3 -m http.server {port} --bind 127.0.0.1")
+    page.get_by_label("It listens on port").fill(str(port))
+    page.get_by_label("Publish it at").fill(str(free_port()))
+    page.get_by_role("textbox", name="Name").fill("My Web")
+    button(page, "Start")
+    expect(page.get_by_role("alert")).to_contain_text("use the name my-web")
+    expect(page.get_by_role("alert")).not_to_contain_text("--")
+    tab.errors.clear()  # the browser tells of each answer that is a refusal
+    page.get_by_role("textbox", name="Name").fill("files")
+    button(page, "Start")
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Open files").click()
+    expect(opened.value.get_by_role("heading")).to_contain_text("Directory listing")
+    world.stratoswarm_ok("stop", "files")
+
+
+def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:
+    page = tab.open("")
+    page.get_by_role("searchbox").wait_for()
+    page.keyboard.press("/")
+    page.keyboard.type("state:ready talker")
+    page.locator(".card", has_text="pi").click()
+    expect(page.get_by_role("heading", name="pi", exact=True)).to_be_visible()
+    page.go_back()
+    expect(page.get_by_role("searchbox")).to_have_value("state:ready talker")
+    page.get_by_role("searchbox").fill("pi hot")
+    expect(page.get_by_text("No device has all of these words")).to_be_visible()
+
+
+def test_a_command_with_an_open_quote_and_a_line_for_docker_are_not_sent(tab: Tab) -> None:
+    page = tab.open("run")
+    image = page.get_by_role("textbox", name="Image")
+    image.fill("docker run -d -p 8080:80 nginx")
+    button(page, "Start")
+    expect(page.get_by_role("alert")).to_contain_text("one word")
+    image.fill("nginx")
     command = page.get_by_role("textbox", name="Command")
     command.fill('sh -c "echo hi; sleep 1000')
     button(page, "Start")
@@ -443,12 +494,23 @@ def test_an_address_works_once_and_its_session_in_every_tab(
 
 
 def test_a_page_goes_on_after_its_coordinator_was_away(world: World, tab: Tab) -> None:
-    page = tab.open("workloads/talker")
+    page = tab.open("workloads")
+    page.get_by_role("link", name="talker").click()
     output = page.get_by_role("region", name="Output")
     newest(output)
-    assert world.coordinator is not None
-    world.coordinator.kill()
-    expect(page.get_by_role("status")).to_contain_text("No news from the coordinator")
+    with tab.page.context.new_page() as other:
+        other.goto(page.url.rpartition("/")[0])
+        other.get_by_role("link", name="talker").click()
+        other.get_by_role("link", name="People").wait_for()
+        assert world.coordinator is not None
+        world.coordinator.kill()
+        expect(page.get_by_role("status")).to_contain_text("No news from the coordinator")
+        other.get_by_role("link", name="Apps").click()
+        expect(other.get_by_role("row", name=re.compile("talker"))).to_be_visible()
+        other.reload()
+        expect(other.get_by_role("heading", name="No news")).to_be_visible()
+        expect(other.get_by_role("status")).not_to_contain_text("as it was")
+        expect(other.get_by_role("link", name="People")).to_be_visible()
     begin(world)
     expect(page.get_by_role("status")).to_be_empty()
     expect(output).to_contain_text(f"line {newest(output) + 5}.")

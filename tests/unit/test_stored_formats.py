@@ -22,6 +22,7 @@ from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import node_updates, objects, queries
+from swarmlet.coordinator.store.dismissals import dismissals
 from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
@@ -214,6 +215,11 @@ def test_a_database_of_format_16_has_the_copy_of_a_variable_and_a_secret_to_read
     assert "sample-green" not in lamp.spec.command[-1]
     assert whole_spec(keys, lamp).command[-1] == "--colour=sample-green"
     assert opened(keys, stored[-1]).readable == {"key": secret.version}
+
+
+def test_a_database_of_format_18_has_a_dismissed_problem(tmp_path: Path) -> None:
+    ((symptom, dismissal),) = restored("store-18", tmp_path, dismissals).items()
+    assert (symptom.split(":")[0], dismissal.actor) == ("work", "uid:0")
 
 
 def test_a_database_of_format_17_has_an_ephemeral_node_whose_identity_keeps_its_token(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
-from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow
+from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow, shown_state
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import TERMINAL, AssignmentState
 
@@ -19,6 +19,8 @@ _HOMELESS = frozenset({AssignmentState.LOST, AssignmentState.STOPPED})
 
 #: Runs of a schedule that are shown.
 _RUNS = 10
+#: Nodes that a line names, unless the table is wide.
+_NODES = 8
 
 Table = tuple[Sequence[str], list[list[str]]]
 
@@ -124,14 +126,14 @@ def wide_tokens(items: Sequence[TokenView]) -> Table:
 
 
 def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide: bool) -> Table:
-    """Return the workload table; ``wide`` adds the id, and the image or command."""
+    """Return the workload table; ``wide`` adds the id, the image or command, and names all nodes."""
     headers = ["NAME", "STATE", "REPLICAS", "NODES", "SINCE", "WHY"]
     rows = [
         [
             item.name,
-            item.state,
+            shown_state(item.state, down=item.down),
             f"{item.running + item.succeeded}/{item.wanted}",
-            ",".join(_places(item)) or "-",
+            _some([*_places(item)], None if wide else _NODES) or "-",
             age(now_ms - item.since_ms),
             item.reason or "-",
         ]
@@ -142,6 +144,12 @@ def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide:
         for row, item in zip(rows, items, strict=True):
             row += [item.workload_id, item.spec.image or " ".join(item.spec.command)]
     return headers, rows
+
+
+def _some(names: Sequence[str], most: int | None) -> str:
+    """Return at most so many names and the number of the others, as one word."""
+    shown = names[:most]
+    return ",".join(shown) + (f",+{len(names) - len(shown)}" if len(shown) < len(names) else "")
 
 
 def _places(item: WorkloadRow | WorkloadView) -> Iterable[str]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from swarmlet.client.transport import Routes, query_of
+from swarmlet.client.transport import Routes, part, query_of
+from swarmlet.model.problems import ProblemList
 from swarmlet.model.uploads import KeyView
 from swarmlet.model.views import AuditList, ClusterView, EventList
 
@@ -19,6 +20,15 @@ class ClusterRoutes(Routes):
     def get(self) -> ClusterView:
         """Return the overview of the cluster."""
         return self._transport.get(ClusterView, "/v1/cluster")
+
+    def problems(self, *, with_dismissed: bool = False) -> ProblemList:
+        """Return what is wrong, one problem for each cause, the worst first."""
+        return self._transport.get(ProblemList, "/v1/problems", **({"all": "true"} if with_dismissed else {}))
+
+    def dismiss_problem(self, problem_id: str, *, undo: bool = False) -> ProblemList:
+        """Dismiss a problem for all users until it happens again, or take that back."""
+        path = f"/v1/problems/{part(problem_id)}/dismissal"
+        return self._transport.change(ProblemList, "DELETE" if undo else "POST", path)
 
     def metrics(self) -> Iterator[bytes]:
         """Yield the cluster's metrics in the text format of Prometheus."""

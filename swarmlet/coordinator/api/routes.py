@@ -59,6 +59,7 @@ from swarmlet.model.people import (
     UserRequest,
     UserView,
 )
+from swarmlet.model.problems import ProblemList
 from swarmlet.model.requests import (
     ApproveRequest,
     AttachRequest,
@@ -157,6 +158,12 @@ _ADMIN, _OPERATOR, _VIEWER, _SCRAPER = Role.ADMIN, Role.OPERATOR, Role.VIEWER, R
 ROUTES: tuple[Route, ...] = (
     Route("GET", "/v1/cluster", _VIEWER, cluster.status,
           "Show the cluster", ClusterView, part=True),
+    Route("GET", "/v1/problems", _VIEWER, cluster.list_problems,
+          "List what is wrong, by cause", ProblemList, query=("all",), part=True),
+    Route("POST", "/v1/problems/{id}/dismissal", _OPERATOR, cluster.dismiss_problem,
+          "Dismiss a problem until it happens again", ProblemList, Nothing),
+    Route("DELETE", "/v1/problems/{id}/dismissal", _OPERATOR, cluster.restore_problem,
+          "Show a dismissed problem again", ProblemList, Nothing),
     Route("GET", "/v1/openapi.json", _VIEWER, cluster.description,
           "Describe this API", dict[str, Any], part=True),
     Route("GET", "/v1/metrics", _SCRAPER, prometheus.metrics,

@@ -1,18 +1,20 @@
 """Defines what a page can watch: lists, single items, and the output of a workload.
 
 A list has the rows of the route of the same name with ``view=brief``, without values that change all the
-time, such as the age of a heartbeat. Workloads that failed stay in their list: somebody has to look at them.
+time, such as the age of a heartbeat. ``node-states`` lacks the loads too. Workloads that failed stay in their
+list until somebody stops or replaces them.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.control import cluster, events, nodes, pairings
+from swarmlet.coordinator.control import cluster, events, nodes, pairings, problems
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
@@ -23,6 +25,8 @@ from swarmlet.model.states import FINISHED, WorkloadState
 _encode: Final = msgspec.json.Encoder().encode
 _ALL: Final = RequestedPage()
 _DONE: Final = FINISHED - {WorkloadState.FAILED}
+_AGES: Final = dict.fromkeys(("heartbeat_age_ms", "mesh"))
+_LOADS: Final = dict.fromkeys(("cpu_permille", "memory_used", "temperature_c", "disk_free"))
 
 
 class Topic(NamedTuple):
@@ -46,11 +50,14 @@ async def _listed(
         await asyncio.sleep(0)
 
 
-async def _nodes(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
-    async for row in _listed(
-        await nodes.listing(context, _ALL, brief=True), "node_uid", {"heartbeat_age_ms": None, "mesh": None}
-    ):
+async def _nodes(context: Context, _ref: str, quiet: Mapping[str, None]) -> AsyncIterator[tuple[str, bytes]]:
+    async for row in _listed(await nodes.listing(context, _ALL, brief=True), "node_uid", quiet):
         yield row
+
+
+async def _problems(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    for view in (await problems.listing(context, with_dismissed=True)).items:
+        yield view.problem_id, _encode(view)
 
 
 async def _workloads(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
@@ -87,7 +94,9 @@ async def _workload(context: Context, ref: str) -> AsyncIterator[tuple[str, byte
 
 TOPICS: Final[Mapping[str, Topic]] = {
     "cluster": Topic(Role.VIEWER, _cluster, part=True),
-    "nodes": Topic(Role.VIEWER, _nodes, part=True),
+    "nodes": Topic(Role.VIEWER, partial(_nodes, quiet=_AGES), part=True),
+    "node-states": Topic(Role.VIEWER, partial(_nodes, quiet=_AGES | _LOADS), part=True),
+    "problems": Topic(Role.VIEWER, _problems, part=True),
     "workloads": Topic(Role.VIEWER, _workloads, part=True),
     "events": Topic(Role.VIEWER, _events),
     "pairings": Topic(Role.VIEWER, _pairings),

@@ -136,7 +136,7 @@ class History:
         course = self._courses.get(node_uid) or _NodeHistory(self._scale)
         series = course.week if week else course.hour
         last = int(now_s // series.step) - week
-        first = max(0, last - series.length + 1)
+        first = last - series.length + 1
         return first * series.step, series.step, series.read(first, last)
 
     def _fit(self) -> None:

@@ -95,6 +95,12 @@ def has_failed(cluster: ClusterState, workload: WorkloadRecord) -> bool:
     return state_of(workload, latest, cluster.nodes) is WorkloadState.FAILED
 
 
+def is_replaced(cluster: ClusterState, workload: WorkloadRecord) -> bool:
+    """Return whether a newer workload has the name of this one."""
+    others = filter(None, map(cluster.workloads.get, cluster.names.named(workload.spec.name)))
+    return any(other.created_ms > workload.created_ms for other in others)
+
+
 def shown_name(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the shortest name that means this workload alone: ``db``, or ``blog/db`` beside ``shop/db``."""
     if not spec.app:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_well
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, Replicas, is_live, is_well
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -26,6 +26,7 @@ class WorkloadStatus(NamedTuple):
     """The state of a workload, with its start and reason.
 
     ``running`` and ``succeeded`` count replicas; ``exit_code`` is set once the workload finished by itself.
+    ``is_down`` as :func:`is_down` says.
     """
 
     state: WorkloadState
@@ -34,6 +35,7 @@ class WorkloadStatus(NamedTuple):
     running: int
     exit_code: int | None
     succeeded: int = 0
+    is_down: bool = False
 
 
 def workload_status(
@@ -57,6 +59,8 @@ def workload_status(
     away = unconfirmed(workload, records, nodes)
     state = WorkloadState.STOPPING if away else _state(workload, current)
     changes = [record.state_since_ms for record in current]
+    if down := is_down(workload, current, nodes):
+        changes += [node.state_since_ms for one in current if (node := nodes.get(one.node_uid))]
     return WorkloadStatus(
         state,
         max(changes, default=workload.created_ms),
@@ -64,7 +68,23 @@ def workload_status(
         sum(is_well(record, workload.spec, nodes.get(record.node_uid)) for record in current),
         _exit_code(state, current),
         sum(record.state is AssignmentState.SUCCEEDED for record in current),
+        down,
     )
+
+
+def is_down(
+    workload: WorkloadRecord, current: Iterable[AssignmentRecord], nodes: Mapping[str, NodeRecord]
+) -> bool:
+    """Return whether a workload has replicas that have not ended, and all are on nodes that are down."""
+    homes = [nodes.get(record.node_uid) for record in current if is_live(record)]
+    return (
+        bool(homes) and not workload.stopping and not any(node and node.state in HEARD_OF for node in homes)
+    )
+
+
+def has_failed_update(workload: WorkloadRecord) -> bool:
+    """Return whether the newest version of a workload has failed, and nobody has stopped the workload."""
+    return workload.rollout.failed == workload.rollout.newest and not workload.stopping
 
 
 def state_of(

@@ -30,7 +30,7 @@ GENESIS: Final = bytes(32)
 #: too.
 FREQUENT: Final = frozenset(
     {"node-transition", "suspect-nodes", "report-observed", "update-node", "prune", "count-tries"}
-    | {"expire-nodes", "forget-nodes"}
+    | {"expire-nodes", "forget-nodes", "expire-dismissals"}
 )
 
 

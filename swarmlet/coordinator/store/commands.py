@@ -381,6 +381,20 @@ class TakeVote(Command, frozen=True, kw_only=True, tag="take-vote"):
     number: int
 
 
+class DismissProblem(Command, frozen=True, kw_only=True, tag="dismiss-problem"):
+    """Dismiss the symptoms of a problem, or take that back; ``name`` is its summary, for the audit log."""
+
+    name: str
+    symptoms: tuple[str, ...]
+    undo: bool = False
+
+
+class ExpireDismissals(Command, frozen=True, kw_only=True, tag="expire-dismissals"):
+    """Forget the dismissals of symptoms that are over."""
+
+    symptoms: tuple[str, ...]
+
+
 AnyCommand = (
     InitCluster
     | RenewIntermediate
@@ -434,6 +448,8 @@ AnyCommand = (
     | TakeVote
     | NodeUpdateCommand
     | UpdateCoordinator
+    | DismissProblem
+    | ExpireDismissals
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their

@@ -39,6 +39,7 @@ STATE_TABLES: Final = (
     "node_update",
     "node_update_step",
     "object",
+    "dismissal",
 )
 
 _FIRST: Final = (
@@ -400,6 +401,16 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         "ALTER TABLE token ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
         "ALTER TABLE node ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",
         "CREATE INDEX IF NOT EXISTS node_by_heir ON node (replaced_by) WHERE replaced_by IS NOT NULL",
+    ),
+    # The symptoms of problems that users have dismissed.
+    (
+        """
+        CREATE TABLE dismissal (
+            symptom TEXT PRIMARY KEY,
+            actor TEXT NOT NULL,
+            at_ms INTEGER NOT NULL
+        ) STRICT, WITHOUT ROWID
+        """,
     ),
 )
 

@@ -15,7 +15,7 @@ from swarmlet.model.views import AuditView
 _SUBJECTS = ("name", "app", "node_uid", "jti", "workload_id")
 _LEFT_OUT = frozenset({
     "c", "at_ms", "actor", "key", "intent", "chain", "profile", "claims", "root", "intermediate", "token_key",
-    "token_kid", "csr_key", "env", "spec", "value", "certificate", "digest", "releases",
+    "token_kid", "csr_key", "env", "spec", "value", "certificate", "digest", "releases", "symptoms",
 })  # fmt: skip
 _LONGEST = 400
 

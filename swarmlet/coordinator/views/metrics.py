@@ -21,6 +21,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
+from swarmlet.coordinator.state.workload_status import has_failed_update, is_down
 from swarmlet.model.constraints import value_of
 from swarmlet.model.health import Reading
 from swarmlet.model.mesh import MeshView
@@ -144,6 +145,8 @@ def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
     yield "stratoswarm_uptime_seconds", "Seconds since this coordinator started.", uptime_s
     yield "stratoswarm_replicas_wanted", "Replicas that should run now.", tally.wanted
     yield "stratoswarm_replicas_running", "Replicas that run, healthy where that is checked.", tally.running
+    yield "stratoswarm_workloads_down", "Workloads whose replicas are all on nodes that are down.", tally.down
+    yield "stratoswarm_updates_failed", "Workloads whose newest version has failed.", tally.failed_updates
     yield "stratoswarm_nodes_interrupted", "Ready nodes with a notice of interruption.", tally.interrupted
     yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
     suspended = view.reassignment_suspended is not None
@@ -201,6 +204,8 @@ class Tally:
         wanted: Replicas that should run now. Those that ended by themselves do not count, nor those that
             wait for their schedule.
         running: Wanted replicas that run, and are healthy where that is checked.
+        down: Workloads whose replicas are all on nodes that are down.
+        failed_updates: Workloads whose newest version has failed.
         clouds: Ready members by the facts of their clouds.
         interrupted: Ready members with a notice of interruption.
         unplaced: Replicas without a node, by what they wait for.
@@ -215,7 +220,7 @@ class Tally:
         self.silence_ms: dict[str, int] = {state.value: 0 for state in SILENT}
         self.behind = 0
         self.wanted = 0
-        self.running = 0
+        self.running = self.down = self.failed_updates = 0
         self.clouds: Counter[tuple[str, ...]] = Counter()
         self.interrupted = 0
         self.unplaced, self.unplaced_cores, self.unplaced_bytes = (
@@ -253,6 +258,8 @@ class Tally:
         current = [latest[number] for number in row.numbers if number in latest]
         self.wanted += max(0, row.wanted - sum(_is_idle(row, record) for record in current))
         self.running += sum(is_well(record, row.spec, nodes.get(record.node_uid)) for record in current)
+        self.down += is_down(row, current, nodes)
+        self.failed_updates += has_failed_update(row)
         if waits_for is not None:
             self._add_waiting(row, current, waits_for)
 

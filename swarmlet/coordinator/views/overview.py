@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, why_lost
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.workload_status import state_of
+from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import ClusterView
@@ -24,6 +24,8 @@ _Row = TypeVar("_Row")
 _SLICE = 200
 #: Most notes of one kind.
 _MOST_NOTES = 5
+#: The beginning of the notes about updates that have failed.
+FAILED_UPDATE = "the last update of"
 
 
 class FixedValues(NamedTuple):
@@ -88,9 +90,9 @@ def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
     """Yield a note for each workload that pulls at set times and whose last update failed."""
     for row in cluster.workloads.values():
         rollout, pulled = row.rollout, row.spec.pulled
-        if pulled and pulled.every and rollout.failed == rollout.newest and not row.stopping:
+        if pulled and pulled.every and has_failed_update(row):
             name = shown_name(cluster, row.spec)
-            yield f"the last update of {name} failed: {rollout.reason};  stratoswarm update status {name}"
+            yield f"{FAILED_UPDATE} {name} failed: {rollout.reason};  stratoswarm update status {name}"
 
 
 async def counts(cluster: ClusterState) -> tuple[dict[str, int], dict[str, int]]:

@@ -18,7 +18,12 @@ from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_in_place, is_live
-from swarmlet.coordinator.state.workload_status import WorkloadStatus, is_seeking, workload_status
+from swarmlet.coordinator.state.workload_status import (
+    WorkloadStatus,
+    has_failed_update,
+    is_seeking,
+    workload_status,
+)
 from swarmlet.model.brief_views import PlaceRow, RunRow, WorkloadRow
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
@@ -115,6 +120,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         update=update_view(cluster, workload),
         leaving=workload.rollout.leaving,
         stuck=workload.rollout.stuck,
+        down=status.is_down,
     )
 
 
@@ -184,14 +190,15 @@ def workload_row(
             for record in _current_first(cluster, workload.workload_id)
         ),
         succeeded=status.succeeded,
+        down=status.is_down,
+        app=spec.app,
     )
 
 
 def _why_taken_back(workload: WorkloadRecord) -> str:
     """Return why a part of an application lacks its newest version, which may fail after ``deploy`` ended."""
     rollout = workload.rollout
-    went_back = rollout.failed == rollout.newest != workload.version
-    if not went_back or not workload.spec.together or workload.stopping:
+    if not has_failed_update(workload) or rollout.failed == workload.version or not workload.spec.together:
         return ""
     return f"version {rollout.failed} was taken back: {rollout.reason}"
 

@@ -85,6 +85,8 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "kubeconfig": [["--file", "-"]],
     "port-forward": [[WORKLOAD, "80"]],
     "ui": [["--port", "99999"]],
+    "problems ls": [[], ["--all"]],
+    "problems dismiss": [[SAID]],
     "domains ls": [[]],
     "domains on": [[], [PI], [SAID]],
     "domains root": [[]],

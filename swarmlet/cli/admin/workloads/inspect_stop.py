@@ -17,6 +17,7 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
+from swarmlet.model.brief_views import shown_state
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
 
@@ -71,7 +72,7 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("runs", f"{item.spec.kind}: {runs} {command}".replace("  ", " ").rstrip()),
         *_pulls(item),
         *_backups(item),
-        ("state", f"{item.state} since {instant(item.since_ms)}{why}"),
+        ("state", f"{shown_state(item.state, down=item.down)} since {instant(item.since_ms)}{why}"),
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
         *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),

@@ -15,6 +15,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.deploy.ports import about_domain
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError
+from swarmlet.model.brief_views import shown_state
 from swarmlet.model.engines import untested
 from swarmlet.model.names import few
 from swarmlet.model.unserved_ports import on_nodes
@@ -35,7 +36,10 @@ def add_why(parser: Parser) -> None:
 
 
 def _show_state(item: WorkloadView, render: Renderer) -> None:
-    render.out(f"{item.name} is {item.state}" + (f": {item.reason}" if item.reason else ""))
+    render.out(
+        f"{item.name} is {shown_state(item.state, down=item.down)}"
+        + (f": {item.reason}" if item.reason else "")
+    )
     if item.reached and item.running:
         render.out(f"it can be reached at {item.reached}")
     for line in about_network(item.network) if item.network else ():

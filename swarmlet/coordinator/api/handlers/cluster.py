@@ -12,11 +12,13 @@ from swarmlet.coordinator.control import (
     domains,
     events,
     paging,
+    problems,
 )
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.coordinator.store.audit import AuditRecord
+from swarmlet.model.problems import ProblemList
 from swarmlet.model.requests import EventRequest, PairingRequest
 from swarmlet.model.uploads import KeyView
 from swarmlet.model.views import ClusterView, DomainList, EventList
@@ -30,6 +32,21 @@ async def status(call: Call[None]) -> ClusterView:
 async def list_domains(call: Call[None]) -> DomainList:
     """``GET /v1/domains``."""
     return await domains.listing(call.context)
+
+
+async def list_problems(call: Call[None]) -> ProblemList:
+    """``GET /v1/problems``."""
+    return await problems.listing(call.context, with_dismissed=call.query.flag("all"))
+
+
+async def dismiss_problem(call: Call[Nothing]) -> ProblemList:
+    """``POST /v1/problems/{id}/dismissal``."""
+    return await problems.dismiss(call.context, call.params["id"], undo=False)
+
+
+async def restore_problem(call: Call[Nothing]) -> ProblemList:
+    """``DELETE /v1/problems/{id}/dismissal``."""
+    return await problems.dismiss(call.context, call.params["id"], undo=True)
 
 
 async def description(_call: Call[None]) -> msgspec.Raw:

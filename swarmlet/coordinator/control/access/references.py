@@ -52,7 +52,7 @@ class Class(enum.Enum):
     #: The proxy that gets the visitors of all domains.
     PROXY = enum.auto()
     BACKUP = enum.auto()
-    #: A user, a token, a pairing, a coordinator or a transfer.
+    #: A user, a token, a pairing, a problem, a coordinator or a transfer.
     CLUSTER = enum.auto()
 
 
@@ -143,6 +143,7 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "coordinators/{name}": Class.CLUSTER,
     "credentials/{id}": Class.CLUSTER,
     "pairings/{ref}": Class.CLUSTER,
+    "problems/{id}": Class.CLUSTER,
     "tokens/{jti}": Class.CLUSTER,
     "users/{name}": Class.CLUSTER,
 }

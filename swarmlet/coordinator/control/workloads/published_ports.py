@@ -10,13 +10,15 @@ from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.coordinator.views.links import port_links
 from swarmlet.coordinator.views.network import network_view
 from swarmlet.coordinator.views.workloads import current_status
+from swarmlet.model.brief_views import Link
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import reached_at, unserved_ports
-from swarmlet.model.views import NetworkView, WorkloadView
+from swarmlet.model.views import DomainState, NetworkView, WorkloadView
 
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
@@ -26,6 +28,17 @@ def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status
     return status._replace(reason="; ".join(filter(None, (status.reason, unserved_ports(unserved)))))
+
+
+def links_of(services: Services, row: WorkloadRecord) -> tuple[Link, ...]:
+    """Return the domains and the published ports that lead to a workload."""
+    if not (row.spec.domains or row.spec.ports) or is_over(services.cluster, row):
+        return ()
+    domains = domains_of(services).of(row) if row.spec.domains else ()
+    return (
+        *(Link(one.url) for one in domains if one.state is DomainState.SERVED and "*" not in one.name),
+        *port_links(row.spec, services.publishing.unserved(row), services.hosts()),
+    )
 
 
 def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:

@@ -94,7 +94,7 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     row = _changeable(context, ref, "scaled")
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
         limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
-        raise invalid_request(f"{row.spec.name} has {limit}", "stratoswarm stop ends it")
+        raise invalid_request(f"{row.spec.name} has {limit}", f"to end it:  stratoswarm stop {row.spec.name}")
     if main := main_of(context.services.cluster, row):
         name = shown_name(context.services.cluster, main.spec)
         detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"

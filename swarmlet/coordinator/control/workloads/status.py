@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -14,11 +15,17 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.images.pushed import with_other_tags
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
-from swarmlet.coordinator.control.workloads.published_ports import status_of, with_network, with_ports
+from swarmlet.coordinator.control.workloads.published_ports import (
+    links_of,
+    status_of,
+    with_network,
+    with_ports,
+)
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, prospect_of
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_replaced
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
 from swarmlet.model.brief_views import WorkloadRow
@@ -28,6 +35,8 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.views import Goal, PlacementView, WorkloadList, WorkloadView
 from swarmlet.model.workload import stays_failed
+
+_Shown = TypeVar("_Shown", WorkloadRow, WorkloadView)
 
 #: Workloads that are encoded without a pause: one may have a thousand replicas, or its own reason to wait.
 _WORKLOADS = 1
@@ -65,6 +74,7 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         prospect = Prospect(None, prospect_of(cluster, row).remedy)
     placement = services.planning.placement(row.workload_id)
     view = workload_view(cluster, row, placement, status_of(services, row), prospect)
+    view = replace(view, links=links_of(services, row))
     if row.spec.mode is Mode.DAEMON and not row.stopping:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:
@@ -97,32 +107,38 @@ def _shown_workloads(
     cluster = context.services.cluster
     reasons, is_admin = Reasons(cluster, context.services.planning), context.role >= Role.ADMIN
 
+    def linked(row: WorkloadRecord, view: _Shown) -> _Shown:
+        return replace(view, links=links) if (links := links_of(context.services, row)) else view
+
     def show(part: Sequence[WorkloadRecord]) -> list[WorkloadRow] | list[WorkloadView]:
         # Current records; a workload that was dropped since the listing began ended long ago.
         current = (cluster.workloads.get(record.workload_id) for record in part)
         rows = [reasons.explained(row) for row in current if row is not None]
         statuses = [(row, status_of(context.services, row)) for row in rows]
-        listed = [
-            (row, status)
-            for row, status in statuses
-            if status.state not in hidden or _is_down(cluster, row, status.state)
-        ]
+        listed = [(row, status) for row, status in statuses if _is_listed(cluster, row, status.state, hidden)]
         if brief:
-            return [workload_row(cluster, row, status, is_admin=is_admin) for row, status in listed]
+            return [
+                linked(row, workload_row(cluster, row, status, is_admin=is_admin)) for row, status in listed
+            ]
         return [
-            workload_view(cluster, row, reasons.placement(row), status, is_admin=is_admin)
+            linked(row, workload_view(cluster, row, reasons.placement(row), status, is_admin=is_admin))
             for row, status in listed
         ]
 
     return show
 
 
-def _is_down(cluster: ClusterState, row: WorkloadRecord, state: WorkloadState) -> bool:
-    """Return whether a service has failed for good, and nobody has stopped or replaced it."""
-    if state is not WorkloadState.FAILED or row.stopping or not stays_failed(row.spec):
-        return False
-    return all(
-        cluster.workloads[key].created_ms <= row.created_ms for key in cluster.names.named(row.spec.name)
+def _is_listed(
+    cluster: ClusterState, row: WorkloadRecord, state: WorkloadState, hidden: frozenset[WorkloadState]
+) -> bool:
+    """Return whether a list without the ``hidden`` states has a workload.
+
+    What has failed counts as finished once somebody has stopped or replaced it. A service never does before.
+    """
+    if state is not WorkloadState.FAILED or not hidden:
+        return state not in hidden
+    return (
+        (state not in hidden or stays_failed(row.spec)) and not row.stopping and not is_replaced(cluster, row)
     )
 
 

@@ -1,14 +1,15 @@
 // Adds a device: asks what it is, shows the one line to paste there, and waits until it has joined.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { invites, useTopic } from "./wire.js";
-import { Command, Copy, Failure, OnlyHere, State, useChange } from "./parts.js";
+import { Command, Copy, Failure, OnlyHere, State, useChange, useCluster } from "./parts.js";
 
-const LIVES = [["hour", 3600], ["day", 86400], ["week1", 604800]];
+const LIVES = [["1 hour", 3600], ["1 day", 86400], ["1 week", 604800]];
 // Which form suits which device, as `stratoswarm cluster create-join-token --output` names them.
-const FORMS = [["docker", "withDocker"], ["systemd", "withoutDocker"], ["cloud-init", "firstBoot"]];
+const FORMS = [
+  ["docker", "Docker"], ["systemd", "Linux with systemd, no Docker"], ["cloud-init", "a fresh Raspberry Pi OS or cloud image (cloud-init)"],
+];
 // These need a coordinator that hands out agents.
-const LINES = [["curl", "withCurl"], ["wget", "withWget"]];
+const LINES = [["curl", "any Linux with curl: one line installs the agent"], ["wget", "any Linux with wget, such as Alpine"]];
 
 export function Add() {
   const [chosen, setForm] = useState(null);
@@ -17,52 +18,57 @@ export function Add() {
   const [containers, setContainers] = useState(true);
   const [made, setMade] = useState(null);
   const [change, failure] = useChange();
-  const { endpoints = [], downloads } = [...(useTopic("cluster").rows?.values() || [])][0] || {};
+  const { endpoints = [], downloads } = useCluster() || {};
   const forms = downloads?.length ? [...LINES, ...FORMS] : FORMS;
   const [form] = forms.find(([name]) => name === chosen) || forms[0];
   const waiting = [...(useTopic("pairings").rows?.values() || [])].filter((one) => one.state === "pending").length;
+  const wish = { expires_s: life, max_uses: uses, allow: containers ? ["docker"] : [] };
   const make = async (event) => {
     event.preventDefault();
-    setMade(await change("POST", "/invitation", { expires_s: life, max_uses: uses, allow: containers ? ["docker"] : [] }));
+    const answer = await change("POST", "/invitation", wish);
+    setMade(answer && { ...answer, wish: JSON.stringify(wish) });
   };
   const command = ["stratoswarm cluster create-join-token --output", form, "--expires", `${life / 3600}h`, "--uses", uses,
     containers ? "--allow docker" : ""].join(" ").trim();
-  return html`<h1>${say("add")}</h1>
-    ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? say("waitingOne") : say("waitingNow", { n: waiting })}</a></p>`}
+  return html`<h1>Add a device</h1>
+    ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device asks to join" : `${waiting} devices ask to join`}</a></p>`}
     <form class="panel steps" onSubmit=${make}>
-      <fieldset><legend>${say("whichDevice")}</legend>
-        ${forms.map(([name, key]) => html`<label><input type="radio" name="form" checked=${form === name}
-          onChange=${() => setForm(name)} /> ${say(key)}</label>`)}</fieldset>
-      ${downloads?.length === 0 && html`<p class="quiet">${say("noAgents")}</p>`}
-      <label>${say("howMany")} <input type="number" min="1" max="1000000" required value=${uses}
+      <fieldset><legend>What does the device have?</legend>
+        ${forms.map(([name, title]) => html`<label><input type="radio" name="form" checked=${form === name}
+          onChange=${() => setForm(name)} /> ${title}</label>`)}</fieldset>
+      ${downloads?.length === 0 && html`<p class="quiet">For one line that installs the agent, put the agents of a release into${" "}
+        the coordinator's STRATOSWARM_AGENTS_DIR.</p>`}
+      <label>How many devices <input type="number" min="1" max="1000000" required value=${uses}
         onInput=${(event) => setUses(Number(event.target.value))} /></label>
-      <label>${say("howLong")} <select value=${life} onChange=${(event) => setLife(Number(event.target.value))}>
-        ${LIVES.map(([key, seconds]) => html`<option value=${seconds}>${say(key)}</option>`)}</select></label>
+      <label>Valid for <select value=${life} onChange=${(event) => setLife(Number(event.target.value))}>
+        ${LIVES.map(([title, seconds]) => html`<option value=${seconds}>${title}</option>`)}</select></label>
       <label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
-        ${say("allowContainers")}</label>
-      ${invites() ? html`<button class="primary">${say("makeLine")}</button>`
-    : html`<p>${say("makeThere")}</p><${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`}
+        They may run containers</label>
+      ${invites() ? html`<button class="primary">Make the command</button>`
+    : html`<p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
+      <${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`}
     </form>
     <${Failure} why=${failure} />
-    ${made && html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`}`;
+    ${made?.wish === JSON.stringify(wish) && html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`}
+    <p class="quiet">No way to paste there? <a href="#/waiting">Let devices ask to join</a>, and compare a code.</p>`;
 }
 
 function Invitation({ made, form, endpoints }) {
-  const nodes = useTopic("nodes").rows;
+  const nodes = useTopic("node-states").rows;
   const before = useRef(null);
   useEffect(() => { if (nodes && !before.current) before.current = new Set(nodes.keys()); }, [nodes]);
   const came = before.current ? [...(nodes?.values() || [])].filter((one) => !before.current.has(one.node_uid)) : [];
-  return html`<section><h2>${say("pasteThere")}</h2>
+  return html`<section><h2>Paste this on the device</h2>
       <${OnlyHere} addresses=${endpoints} />
       <${Text} text=${made.forms[form] ?? made.forms.docker} />
-      <p>${say("orInstalled")}</p><${Command} text="swarmlet join --token ${made.token}" />
-      <details><summary>${say("asCode")}</summary><p class="quiet">${say("codeIsToken")}</p>
-        <img class="code" src=${made.qr} alt=${say("asCode")} /></details>
-      <p class="quiet">${say("revoke")} <${Command} text="stratoswarm cluster token revoke ${made.jti.slice(0, 12)}" /></p>
+      <p>Where swarmlet is installed already:</p><${Command} text="swarmlet join --token ${made.token}" />
+      <details><summary>As a QR code</summary><p class="quiet">Anybody who sees it can use it</p>
+        <img class="code" src=${made.qr} alt="As a QR code" /></details>
+      <p class="quiet">To revoke it: <${Command} text="stratoswarm cluster token revoke ${made.jti.slice(0, 12)}" /></p>
     </section>
-    <section aria-live="polite"><h2>${came.length ? say("joined") : say("waits")}</h2>
+    <section aria-live="polite"><h2>${came.length ? "Joined" : "Waiting for the device ..."}</h2>
       <ul class="plain">${came.map((one) => html`<li key=${one.node_uid}><${State} of=${one.state} />
         <a href="#/nodes/${one.node_uid}">${one.name}</a></li>`)}</ul></section>`;
 }
 
-const Text = ({ text }) => html`<div class="script"><${Copy} text=${text} of=${say("pasteThere")} /><pre tabindex="0">${text}</pre></div>`;
+const Text = ({ text }) => html`<div class="script"><${Copy} text=${text} of="Paste this on the device" /><pre tabindex="0">${text}</pre></div>`;

@@ -1,5 +1,4 @@
 // What was asked of a workload, in words and without what was left as it is.
-import { say } from "./words.js";
 import { html } from "./vendor/preact.js";
 import { Command, duration, size } from "./parts.js";
 import { line } from "./shell.js";
@@ -24,7 +23,7 @@ const called = (key) => key.replace(/_(s|mb)$/, "").replaceAll("_", " ");
 /** Returns a value in words; `key` says what it is of, `usual` what is not worth a word. */
 function told(key, value, usual = {}) {
   if (key === "command") return line(value);
-  if (key === "mode" && value === "daemon") return say("everywhere");
+  if (key === "mode" && value === "daemon") return "one replica on every device that fits";
   if (Array.isArray(value)) return value.map((one) => told("", one)).join(typeof value[0] === "object" ? "; " : ", ");
   if (typeof value === "object") {
     return Object.entries(value).filter(([name, one]) => !INNER.includes(name) && isSaid(one, usual[name]))
@@ -39,9 +38,9 @@ function told(key, value, usual = {}) {
 export function asked(spec) {
   const said = Object.entries({ ...spec, ...spec.resources }).filter(([key, value]) => !LEFT_OUT.includes(key) && isSaid(value, USUAL[key]));
   return [
-    [say("command"), spec.command.length ? html`<${Command} text=${line(spec.command)} />` : ""],
+    ["Command", spec.command.length ? html`<${Command} text=${line(spec.command)} />` : ""],
     ...said.map(([key, value]) => [called(key), told(key, value, USUAL[key])]),
-    [say("environment"), Object.keys(spec.env).join(", ")],
+    ["Environment", Object.keys(spec.env).join(", ")],
     ["", html`<${Command} text="stratoswarm inspect ${spec.name}" />`],
   ];
 }

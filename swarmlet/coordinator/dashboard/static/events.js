@@ -1,34 +1,32 @@
 // What happened to nodes, newest first, and who changed what.
 import { html, useEffect, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { ask, useTopic } from "./wire.js";
 import { ago, cell, Failure, Loading, stateName, Table, useClock } from "./parts.js";
+import { Find, found } from "./search.js";
 
 const PAGE = 100;
 // Records of the audit log whose names do not explain themselves.
-const ACTIONS = { "readmit-node": "readmitted" };
+const ACTIONS = { "readmit-node": "changed what a device may be given" };
 
-export function Events({ path: [which] }) {
-  const link = (name, key) => html`<a href="#/events${name && `/${name}`}" aria-current=${(which || "") === name ? "page" : undefined}>${say(key)}</a>`;
-  return html`<h1>${say("events")}</h1>
-    <nav class="choice" aria-label=${say("events")}>${link("", "happened")}${link("changes", "changes")}</nav>
-    ${which === "changes" ? html`<${Changes} />` : html`<${Happened} />`}`;
+export function Events({ path: [which], query }) {
+  const link = (name, title) => html`<a href="#/events${name && `/${name}`}" aria-current=${(which || "") === name ? "page" : undefined}>${title}</a>`;
+  return html`<h1>Events</h1>
+    <nav class="choice" aria-label="Events">${link("", "What happened")}${link("changes", "Who changed what")}</nav>
+    ${which === "changes" ? html`<${Changes} />` : html`<${Happened} query=${query} />`}`;
 }
 
-function Happened() {
+function Happened({ query }) {
   const { rows, failure } = useTopic("events");
-  const [asked, setAsked] = useState("");
   const at = useClock(5000);
   if (failure) return html`<${Failure} why=${failure} />`;
   if (!rows) return html`<${Loading} />`;
-  const wanted = asked.trim().toLowerCase();
-  const shown = [...rows.values()].sort((a, b) => b.sequence - a.sequence).filter((one) => `${one.node} ${one.what} ${stateName(one.what)} ${one.detail}`.toLowerCase().includes(wanted));
-  return html`<form class="tools" onSubmit=${(event) => event.preventDefault()}>
-      <label>${say("find")} <input type="search" value=${asked} onInput=${(event) => setAsked(event.target.value)} /></label></form>
-    ${shown.length === 0 ? html`<p class="quiet">${say("nothing")}</p>` : html`
-    <${Table} name=${say("happened")} columns=${["when", "device1", "event", "detail"]}>
-      ${shown.map((one) => html`<tr key=${one.sequence}>${cell("when", moment(one.at_ms, at))}
-        ${cell("device1", one.node)}${cell("event", stateName(one.what))}${cell("detail", one.detail, "text")}</tr>`)}<//>`}`;
+  const describe = (one) => `${one.node} ${one.what} ${stateName(one.what)} ${one.detail}`;
+  const shown = found([...rows.values()], query.find, describe).sort((a, b) => b.sequence - a.sequence);
+  return html`<div class="tools filters"><${Find} value=${query.find} example="pi down" /></div>
+    ${shown.length === 0 ? html`<p class="quiet">Nothing</p>` : html`
+    <${Table} name="What happened" columns=${["Ago", "Device", "Event", "Detail"]}>
+      ${shown.map((one) => html`<tr key=${one.sequence}>${cell("Ago", moment(one.at_ms, at))}
+        ${cell("Device", one.node)}${cell("Event", stateName(one.what))}${cell("Detail", one.detail, "text")}</tr>`)}<//>`}`;
 }
 
 const moment = (ms, at) => html`<time title=${new Date(ms).toLocaleString()}>${ago(ms, at)}</time>`;
@@ -46,8 +44,9 @@ function Changes() {
   useEffect(() => { more(); }, []);
   const at = useClock(30000);
   return html`<${Failure} why=${failure} />
-    <${Table} name=${say("changes")} columns=${["when", "who", "change", "subject", "detail"]}>
-      ${seen.items.map((one) => html`<tr key=${one.sequence}>${cell("when", moment(one.at_ms, at))}${cell("who", one.actor)}
-        ${cell("change", ACTIONS[one.action] ? say(ACTIONS[one.action]) : one.action)}${cell("subject", one.called || one.subject, "text")}${cell("detail", one.detail, "text")}</tr>`)}<//>
-    ${seen.next && html`<p><button type="button" onClick=${more}>${say("older")}</button></p>`}`;
+    <${Table} name="Who changed what" columns=${["Ago", "Who", "Change", "Of what", "Detail"]}>
+      ${seen.items.map((one) => html`<tr key=${one.sequence}>${cell("Ago", moment(one.at_ms, at))}${cell("Who", one.actor)}
+        ${cell("Change", ACTIONS[one.action] || one.action)}
+        ${cell("Of what", one.called || one.subject, "text")}${cell("Detail", one.detail, "text")}</tr>`)}<//>
+    ${seen.next && html`<p><button type="button" onClick=${more}>Older ones</button></p>`}`;
 }

@@ -1,6 +1,5 @@
 // One graph of values over time, with its last, lowest and highest value in words.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 
 const HEIGHT = 130;
 let loading = null;
@@ -39,8 +38,8 @@ export function Graph({ title, from, step, values, format, least }) {
       made = new Plot({
         width: width(), height: HEIGHT, legend: { show: false }, cursor: { y: false },
         series: [{}, { stroke: () => colour("--accent"), width: 1.5, fill: () => colour("--good-soft"), spanGaps: false }],
-        axes: [{ ...axis, size: 28, values: times }, { ...axis, size: 62, values: (_, ticks) => ticks.map(format) }],
-        scales: { y: { range: (_, low, high) => [Math.min(0, low), Math.max(high, least)] } },
+        axes: [{ ...axis, size: 28, space: 80, values: times }, { ...axis, size: 62, values: (_, ticks) => ticks.map(format) }],
+        scales: { x: { range: ({ data: [at] }) => [at[0], at.at(-1)] }, y: { range: (_, low, high) => [Math.min(0, low), Math.max(high, least)] } },
       }, data, place.current);
       setPlot(made);
       window.addEventListener("resize", resize);
@@ -52,6 +51,6 @@ export function Graph({ title, from, step, values, format, least }) {
   const known = values.filter((value) => value !== null);
   const last = [...values].reverse().find((value) => value !== null);
   return html`<figure><figcaption><strong>${title}</strong> ${format(last)}${" "}
-      <span class="quiet">${say("between", { low: format(Math.min(...known)), high: format(Math.max(...known)) })}</span></figcaption>
+      <span class="quiet">from ${format(Math.min(...known))} to ${format(Math.max(...known))}</span></figcaption>
     <div ref=${place} aria-hidden="true"></div></figure>`;
 }

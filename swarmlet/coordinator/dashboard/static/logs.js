@@ -1,6 +1,5 @@
 // The output of all replicas together, as it comes.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { Refusal, watch } from "./wire.js";
 import { Failure } from "./parts.js";
 
@@ -65,7 +64,8 @@ function useLines(id, replica) {
   return [lines, failure];
 }
 
-export function Logs({ id, name, replicas }) {
+/** With `devices`, the lines begin with the device of their replica in place of its number. */
+export function Logs({ id, name, replicas, devices }) {
   const [which, setWhich] = useState("");
   const [lines, failure] = useLines(id, which);
   const [held, setHeld] = useState(null); // what is shown while it is paused
@@ -79,15 +79,15 @@ export function Logs({ id, name, replicas }) {
   useLayoutEffect(() => { if (isAtEnd.current) place.current.scrollTop = place.current.scrollHeight; }, [lines, held, asked]);
   const scrolled = ({ currentTarget: box }) => { isAtEnd.current = box.scrollHeight - box.scrollTop - box.clientHeight < NEAR_END_PX; };
   return html`<form class="tools" onSubmit=${(event) => event.preventDefault()}>
-      <label>${say("find")} <input type="search" value=${asked} onInput=${(event) => setAsked(event.target.value)} /></label>
-      ${replicas > 1 && html`<label>${say("replica")} <input type="number" min="0" placeholder=${say("all")} value=${which}
+      <label>Find <input type="search" value=${asked} onInput=${(event) => setAsked(event.target.value)} /></label>
+      ${replicas > 1 && html`<label>Replica <input type="number" min="0" placeholder="all" value=${which}
         onChange=${(event) => setWhich(event.target.value)} /></label>`}
-      <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}>${say("pause")}</button>
-      <button type="button" onClick=${() => save(`${name}.log`, all)} disabled=${!all.length}>${say("save")}</button></form>
+      <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}>Pause</button>
+      <button type="button" onClick=${() => save(`${name}.log`, all)} disabled=${!all.length}>Save</button></form>
     <${Failure} why=${failure} />
-    <div class="logs" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label=${say("output")}>
-      ${shown.length === 0 && html`<p class="quiet">${say(wanted ? "notFoundHere" : "noOutput")}</p>`}
-      ${shown.map((line) => html`<${Line} key=${line.key} line=${line} />`)}
+    <div class="logs" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label="Output">
+      ${shown.length === 0 && html`<p class="quiet">${wanted ? "No line says that" : "Nothing was written yet"}</p>`}
+      ${shown.map((line) => html`<${Line} key=${line.key} line=${line} device=${devices && devices.get(line.from)} />`)}
     </div>`;
 }
 
@@ -95,9 +95,9 @@ export function Logs({ id, name, replicas }) {
 class Line extends Component {
   shouldComponentUpdate() { return false; }
 
-  render({ line: { from, at, kind, text } }) {
+  render({ line: { from, at, kind, text }, device }) {
     return html`<div class=${kind.toLowerCase() === "e" ? "err" : ""}><span class="from hue${from < 0 ? "" : from % HUES}"
-      title=${at ? new Date(at).toLocaleString() : ""}>${from < 0 ? "" : from}</span><bdi>${text}</bdi></div>`;
+      title=${at ? new Date(at).toLocaleString() : ""}>${device || (from < 0 ? "" : from)}</span><bdi>${text}</bdi></div>`;
   }
 }
 

@@ -1,8 +1,8 @@
 // Begins the session, and shows the page that the address names.
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
-import { ask, begin, connect, hasCode, refusal, useLink, useTopic } from "./wire.js";
-import { Command, Failure, Loading, Me, useMay } from "./parts.js";
+import { ask, begin, connect, hasCode, hasRows, isRelayed, keepUser, lastUser, refusal, useLink } from "./wire.js";
+import { Command, Failure, Loading, Me, useCluster, useMay } from "./parts.js";
+import { routeOf } from "./search.js";
 import { line } from "./shell.js";
 import { Fleet } from "./fleet.js";
 import { Node } from "./node.js";
@@ -15,13 +15,22 @@ import { Waiting } from "./waiting.js";
 import { People } from "./people.js";
 import { Coordinators } from "./coordinators.js";
 
-/** Pages by the first word of the address behind `#/`; the rest of it is given to them as `path`. */
+/** Pages by the first word of the address behind `#/`; they get the rest of it as `path`, and its options as `query`. */
 const PAGES = {
-  "": Fleet, nodes: ({ path }) => html`<${path[0] ? Node : Fleet} path=${path} />`,
-  workloads: ({ path }) => html`<${path[0] ? Workload : Workloads} path=${path} />`, run: Run, events: Events, add: Add, waiting: Waiting,
+  "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Fleet} ...${route} />`,
+  workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: Run, events: Events, add: Add, waiting: Waiting,
   people: People, coordinators: Coordinators,
 };
-const MENU = [["", "fleet"], ["workloads", "workloads"], ["events", "events"], ["add", "add"], ["people", "people"], ["coordinators", "coordinators"]];
+const MENU = [
+  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["add", "Add a device"], ["people", "People"], ["coordinators", "Coordinators"],
+];
+// So many entries of the menu have room on a phone.
+const ON_PHONE = 3;
+const BANNERS = {
+  lost: "No news from the coordinator; trying again ...",
+  gone: "The server of this page does not answer. If  stratoswarm ui  has ended, run it again.",
+  refused: "The page is here, and its news do not get through. A proxy has to pass on a WebSocket, or each answer piece by piece.",
+};
 // The role that a page is of no use without; any other is for everybody.
 const NEEDS = { run: "operator", add: "admin", people: "admin" };
 // What people are refused who may use the nodes with one label.
@@ -29,18 +38,12 @@ const WHOLE = ["events", "coordinators"];
 // The entry of the menu that a page without one belongs to.
 const PARENTS = { nodes: "", run: "workloads", waiting: "add" };
 
-function plain(word) {
-  try { return decodeURIComponent(word); } catch { return word; }
-}
-
 function useRoute() {
-  const read = () => location.hash.replace(/^#\/?/, "").split("/").map(plain);
-  const [route, setRoute] = useState(read);
+  const [route, setRoute] = useState(() => routeOf(location.hash));
   useEffect(() => {
     const change = () => {
       if (hasCode(location.hash)) return location.reload(); // a new session
-      setRoute(read());
-      window.scrollTo(0, 0);
+      setRoute(routeOf(location.hash));
     };
     window.addEventListener("hashchange", change);
     return () => window.removeEventListener("hashchange", change);
@@ -49,9 +52,10 @@ function useRoute() {
 }
 
 /** A fault in one page leaves the menu and all other pages as they are. */
-function Shown({ page: Page, path }) {
+function Shown({ page: Page, ...route }) {
   const [fault] = useErrorBoundary((why) => console.error(why));
-  return fault ? html`<${Failure} why=${{ what: say("fault"), unchanged: String(fault) }} />` : html`<${Page} path=${path} />`;
+  const what = "This page has a fault. Load it again; the others go on.";
+  return fault ? html`<${Failure} why=${{ what, unchanged: String(fault) }} />` : html`<${Page} ...${route} />`;
 }
 
 // A coordinator of an earlier version does not say who asks. It refuses what is not allowed, as each does.
@@ -61,14 +65,16 @@ const SOMEBODY = { name: "", role: "admin", exec: true };
 function useMe(link) {
   const [me, setMe] = useState(null);
   useEffect(() => {
-    if (link === "open") ask("GET", "/v1/me").then(setMe, (why) => why.code === "SWL-608" && setMe(SOMEBODY));
+    const take = (found) => { keepUser(found); setMe(found); };
+    if (link === "open") ask("GET", "/v1/me").then(take, (why) => why.code === "SWL-608" && take(SOMEBODY));
   }, [link]);
-  return me;
+  return me || (Object.hasOwn(BANNERS, link) ? lastUser() : null);
 }
 
 /** Stands in place of a page that would be refused. */
-const Closed = ({ me, needs }) => html`<h1>${say("closed", { role: needs })}</h1>
-  <p>${say("youAre", me)} <${Command} text=${line(["stratoswarm", "users", "grant", me.name, needs, ...kept(me, needs)])} /></p>`;
+const Closed = ({ me, needs }) => html`<h1>This page needs the role ${needs}</h1>
+  <p>You are ${me.name} and have the role ${me.role}. An administrator can change that:${" "}
+    <${Command} text=${line(["stratoswarm", "users", "grant", me.name, needs, ...kept(me, needs)])} /></p>`;
 
 /** Returns the options with which somebody who gets a role keeps the rest; an administrator is one of the whole cluster. */
 const kept = ({ exec, scope }, role) => [exec && ["--exec"], scope && ["--on", role === "admin" ? "all" : scope]].filter(Boolean).flat();
@@ -86,52 +92,64 @@ const UNKNOWN = "SWL-714";
 /** The page is served by `stratoswarm ui` on one's own machine, or by the coordinator for others. */
 function SignedOut() {
   const [why, setWhy] = useState(refused);
-  const isOutside = location.protocol === "https:";
+  const isOutside = !isRelayed();
   useEffect(() => {
     if (isOutside && !why) ask("GET", "/v1/me").catch((failure) => failure.code === UNKNOWN && setWhy(failure));
   }, []);
   if (why) return html`<h1>StratoSwarm</h1><${Failure} why=${why} />`;
   return html`<h1>StratoSwarm</h1>${isOutside
-    ? html`<p>${say("needsToken")} <${Command} text="stratoswarm ui --link --role viewer" /></p>` : html`<p>${say("signedOut")}</p>`}`;
+    ? html`<p>Nobody is signed in here. An administrator makes an address for this browser:${" "}
+      <${Command} text="stratoswarm ui --link --role viewer" /></p>`
+    : html`<p>This page's session is over. Press Enter where <code>stratoswarm ui</code> runs and open the new address.</p>`}`;
 }
 
 function Menu({ entry, me }) {
   const may = useMay();
-  const isOpen = ([name]) => (!NEEDS[name] || may(NEEDS[name])) && !(me?.scope && WHOLE.includes(name));
-  return html`<nav aria-label="StratoSwarm">${MENU.filter(isOpen).map(([name, key]) => html`
-    <a key=${name} href="#/${name}" aria-current=${key === entry ? "page" : undefined}>${say(key)}</a>`)}</nav>`;
+  const [isWhole, setWhole] = useState(false);
+  const entries = MENU.filter(([name]) => (!NEEDS[name] || may(NEEDS[name])) && !(me?.scope && WHOLE.includes(name)));
+  const link = ([name, title]) => html`<a key=${name} href="#/${name}" aria-current=${title === entry ? "page" : undefined}
+    onClick=${() => setWhole(false)}>${title}</a>`;
+  return html`<nav aria-label="StratoSwarm">${entries.slice(0, ON_PHONE).map(link)}
+    ${entries.length > ON_PHONE && html`<button type="button" class="unfold" aria-expanded=${isWhole} onClick=${() => setWhole(!isWhole)}>
+        More</button>
+      <div class="more ${isWhole ? "" : "folded"}">${entries.slice(ON_PHONE).map(link)}</div>`}</nav>`;
 }
 
 function App() {
-  const [first, ...path] = useRoute();
+  const { path: [first, ...path], query } = useRoute();
   const content = useRef(null);
   const address = [first, ...path].join("/");
   const before = useRef(address);
   const link = useLink();
   const me = useMe(link);
-  const cluster = [...(useTopic("cluster").rows?.values() || [])][0];
-  const Page = PAGES[first];
+  const cluster = useCluster();
+  const Page = Object.hasOwn(PAGES, first) && PAGES[first];
   const [, entry] = MENU.find(([name]) => name === (PARENTS[first] ?? first)) || [];
   useEffect(() => {
-    const title = [path[0], entry && say(entry), cluster?.name || "StratoSwarm"];
+    const title = [path[0], entry, cluster?.name || "StratoSwarm"];
     document.title = title.filter(Boolean).join(" · ");
   }, [address, cluster?.name]);
   // Whoever follows a link by keyboard or by ear begins where the new page begins.
   useEffect(() => {
-    if (before.current !== address) content.current.focus({ preventScroll: true });
+    if (before.current !== address) {
+      content.current.focus({ preventScroll: true });
+      window.scrollTo(0, 0);
+    }
     before.current = address;
   }, [address]);
   return html`<${Me.Provider} value=${me}>
     <a class="skip" href="#content" onClick=${(event) => { event.preventDefault(); content.current.focus(); }}>
-      ${say("skip")}</a>
-    <header><a class="brand" href="#/"><img src="icon.svg" alt="" width="24" height="24" /> ${cluster?.name || "StratoSwarm"}</a>
+      Skip to the content</a>
+    <header><a class="brand" href="#/"><img src="icon.svg" alt="" width="24" height="24" /> <span>${cluster?.name || "StratoSwarm"}</span></a>
       <${Menu} entry=${entry} me=${me} />
     </header>
-    <div role="status">${!refusal && ["lost", "gone", "refused"].includes(link) && html`<p class="banner">${say(link)}</p>`}</div>
+    <div role="status">${!refusal && Object.hasOwn(BANNERS, link) && html`<p class="banner">
+      ${BANNERS[link]}${hasRows() && " What you see is as it was."}</p>`}</div>
     <main id="content" tabindex="-1" ref=${content}>
       ${link === "signed-out" ? html`<${SignedOut} />`
     : refusal ? html`<h1>StratoSwarm</h1><${Failure} why=${refusal} />`
-    : Page ? html`<${Guarded} key=${address} me=${me} needs=${NEEDS[first]} page=${Page} path=${path} />` : html`<h1>${say("notFound")}</h1>`}
+    : Page ? html`<${Guarded} key=${address} me=${me} needs=${NEEDS[first]} page=${Page} path=${path} query=${query} />`
+    : html`<h1>There is no such page</h1>`}
     </main><//>`;
 }
 

@@ -1,15 +1,21 @@
 // One device: how it is and why, what it measured, what runs there, and what can be done with it.
 import { html, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, Command, degrees, Facts, Failure, Loading, mood, percent, size, State, Sure, useAnswer, useChange, useClock, useMay, versionOf } from "./parts.js";
+import {
+  Advice, ago, Command, degrees, duration, Facts, Failure, Loading, mood, percent, size, State, Sure, useAnswer, useChange, useClock, useMay,
+  versionOf,
+} from "./parts.js";
 import { Graph } from "./graph.js";
+import { WorkState } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
 const GRAPHS = [
-  ["cpu_permille", "cpu", percent, 100], ["memory_permille", "memory", percent, 100], ["temperature_c", "temperature", degrees, 10],
-  ["disk_free", "disk", size, 100], ["network", "network", (value) => (value === null ? "–" : `${size(value)}/s`), 100],
+  ["cpu_permille", "Processor", percent, 100], ["memory_permille", "Memory", percent, 100], ["temperature_c", "Temperature", degrees, 10],
+  ["disk_free", "Free disk", size, 100], ["network", "Network", (value) => (value === null ? "–" : `${size(value)}/s`), 100],
 ];
+
+// Each span with the history that it is a part of, and its length.
+const SPANS = { "1 hour": ["hour", 3600], "1 day": ["week", 86400], "7 days": ["week", 604800] };
 
 // States of replicas that run no more.
 const OVER = ["succeeded", "failed", "stopped", "lost"];
@@ -30,20 +36,20 @@ export function Node({ path: [ref] }) {
     ${node.next_step && html`<div class="panel"><${Advice} text=${node.next_step} /></div>`}
     ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} />`}
     <${Measured} key=${node.node_uid} uid=${node.node_uid} />
-    <h2>${say("runsHere")}</h2>
+    <h2>Runs here</h2>
     ${work.length ? html`<ul class="plain">${work.map((one) => html`<li key=${one.workload_id}>
-      <${State} of=${one.state} /> <a href="#/workloads/${one.workload_id}">${one.name}</a></li>`)}</ul>`
-    : html`<p class="quiet">${say("nothing")}</p>`}
-    <h2>${say("what")}</h2>
+      <${WorkState} of=${one} /> <a href="#/workloads/${one.workload_id}">${one.name}</a></li>`)}</ul>`
+    : html`<p class="quiet">Nothing</p>`}
+    <h2>What it is</h2>
     <${Facts} of=${[
-    [say("class"), html`${node.node_class} <span class="quiet">${node.class_reason}</span>`],
-    [say("hardware"), [hardware.device_type, hardware.cpu_model, hardware.architecture].filter(Boolean).join(", ")],
-    [say("cores"), hardware.cpu_cores], [say("memory"), size(node.memory_total)],
-    [say("engine"), node.profile.container_engine], [say("address"), node.seen], [say("version"), versionOf(node)],
-    [say("labels"), Object.entries(node.labels).map((pair) => pair.join("=")).join(", ")],
-    [say("limits"), Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
-    [say("mayGet"), node.capabilities.join(", ")],
-    [say("enforced"), Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
+    ["Class", html`${node.node_class} <span class="quiet">${node.class_reason}</span>`],
+    ["Hardware", [hardware.device_type, hardware.cpu_model, hardware.architecture].filter(Boolean).join(", ")],
+    ["Cores", hardware.cpu_cores], ["Memory", size(node.memory_total)],
+    ["Container engine", node.profile.container_engine], ["Address", node.seen], ["Version", versionOf(node)],
+    ["Labels", Object.entries(node.labels).map((pair) => pair.join("=")).join(", ")],
+    ["Most that work may use", Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
+    ["Allowed", node.capabilities.join(", ")],
+    ["What the kernel enforces", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
   ]} />
     ${may("viewer", true) && html`<p><${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
 }
@@ -57,24 +63,29 @@ function Actions({ node, isAdmin }) {
   const be = (availability) => () => change("POST", `${path}/availability`, { availability });
   const remove = async () => { if (await change("DELETE", path)) location.hash = "#/"; };
   return html`<div class="tools">
-      <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? say("cordonMeans") : ""}>
-        ${say(isActive ? "cordon" : "uncordon")}</button>
-      ${isActive && html`<button type="button" onClick=${be("draining")} title=${say("drainMeans")}>${say("drain")}</button>`}
-      ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>${say("remove")}</button>`}
+      <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? "What runs there goes on" : ""}>
+        ${isActive ? "No new work" : "Give it work again"}</button>
+      ${isActive && html`<button type="button" onClick=${be("draining")} title="Its work moves to other devices">Move its work away</button>`}
+      ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Remove ...</button>`}
     </div>
-    ${asking && html`<${Sure} text=${say("removeMeans", { name: node.name })} yes=${say("removeNow", { name: node.name })}
+    ${asking && html`<${Sure} yes="Remove ${node.name}"
+      text="The cluster refuses the certificate of ${node.name} from then on, and places its work elsewhere. To come back it needs a new token."
       act=${remove} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }
 
 function Measured({ uid }) {
-  const [span, setSpan] = useState("hour");
-  const [history, failure] = useAnswer(`/v1/nodes/${uid}/history?span=${span}`);
-  const choose = (name) => html`<button type="button" aria-pressed=${span === name} onClick=${() => setSpan(name)}>${say(name)}</button>`;
-  return html`<div class="tools"><h2>${say("measured")}</h2> <div class="choice">${choose("hour")}${choose("week")}</div></div>
+  const [span, setSpan] = useState("1 hour");
+  const [source, seconds] = SPANS[span];
+  const [history, failure] = useAnswer(`/v1/nodes/${uid}/history?span=${source}`);
+  const choose = (name) => html`<button type="button" aria-pressed=${span === name} onClick=${() => setSpan(name)}>${name}</button>`;
+  const first = history ? Math.max(0, history.network.length - Math.ceil(seconds * 1000 / history.step_ms)) : 0;
+  const known = history ? GRAPHS.filter(([name]) => history[name].slice(first).some((value) => value !== null)) : [];
+  return html`<div class="heading"><h2>Measured</h2> <div class="choice">${Object.keys(SPANS).map(choose)}</div></div>
     <${Failure} why=${failure} />
-    ${history && html`<div class="graphs">${GRAPHS.filter(([name]) => history[name].some((value) => value !== null)).map(
-    ([name, title, format, least]) => html`<${Graph} key=${name} title=${say(title)} from=${history.from_ms} step=${history.step_ms}
-        values=${history[name]} format=${format} least=${least} />`)}</div>
-      <p class="quiet">${say("sinceStart", { time: new Date(history.begun_ms).toLocaleString() })}</p>`}`;
+    ${history && html`<div class="graphs">${known.map(([name, title, format, least]) => html`<${Graph} key=${name} title=${title}
+        from=${history.from_ms + first * history.step_ms} step=${history.step_ms} values=${history[name].slice(first)}
+        format=${format} least=${least} />`)}</div>
+      ${known.length === 0 && html`<p>Nothing yet: it takes ${duration(history.step_ms / 1000)} for one value.</p>`}
+      <p class="quiet">Kept in the coordinator's memory since ${new Date(history.begun_ms).toLocaleString()}</p>`}`;
 }

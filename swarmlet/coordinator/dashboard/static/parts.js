@@ -1,7 +1,6 @@
 // Small parts that all pages share.
 import { createContext, html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
-import { ask, now } from "./wire.js";
+import { ask, now, useLink, useTopic } from "./wire.js";
 
 // Symbols stand beside colours, for whoever does not tell the colours apart.
 const LOOKS = {
@@ -13,12 +12,12 @@ const LOOKS = {
   running: ["good", "●"], stopping: ["calm", "◌"], succeeded: ["good", "✓"], failed: ["bad", "✕"], stopped: ["calm", "■"], lost: ["bad", "?"],
   // coordinators
   leads: ["good", "●"], votes: ["good", "○"], follows: ["calm", "○"], "only-votes": ["good", "○"], waits: ["calm", "○"], silent: ["bad", "✕"],
-  // what the page says of them itself: it wants to join, it does not do well, there is something to read
-  joining: ["busy", "◌"], ailing: ["warn", "!"], note: ["warn", "!"],
+  // what the page says of them itself: it does not do well
+  ailing: ["warn", "!"],
 };
 
 /** Returns what the page calls a state. */
-export const stateName = (state) => (state === "suspect" ? say("late") : state);
+export const stateName = (state) => (state === "suspect" ? "not answering" : state);
 
 /** Returns the tone and symbol of a state. */
 export const look = (state) => LOOKS[state] || ["calm", "○"]; // of a newer coordinator
@@ -37,17 +36,17 @@ export function State({ of }) {
 
 /** A button that copies a text; `of` says which, for whoever does not see what stands beside it. */
 export function Copy({ text, of = text }) {
-  const [done, setDone] = useState("copy");
+  const [done, setDone] = useState("Copy");
   useEffect(() => {
-    const id = done !== "copy" && setTimeout(() => setDone("copy"), 2000);
+    const id = done !== "Copy" && setTimeout(() => setDone("Copy"), 2000);
     return () => clearTimeout(id);
   }, [done]);
-  const copy = () => navigator.clipboard.writeText(text).then(() => setDone("copied"), () => setDone("notCopied"));
-  return html`<button type="button" onClick=${copy} aria-label="${say(done)}: ${of}">${say(done)}</button>`;
+  const copy = () => navigator.clipboard.writeText(text).then(() => setDone("Copied"), () => setDone("Not allowed: select the text"));
+  return html`<button type="button" onClick=${copy} aria-label="${done}: ${of}">${done}</button>`;
 }
 
 /** The version of a node's agent, with the one that it lacks. */
-export const versionOf = (node) => (node.behind ? `${node.version} (${say("olderThan")} ${node.behind})` : node.version);
+export const versionOf = (node) => (node.behind ? `${node.version} (behind ${node.behind})` : node.version);
 
 /** A command to be typed, with a button that copies it. */
 export const Command = ({ text }) => html`<span class="command"><code>${text}</code> <${Copy} text=${text} /></span>`;
@@ -57,7 +56,7 @@ const HERE = /^(127\.[\d.]+|\[::1\]|(.+\.)?localhost\.?)(:\d+)?$/i;
 
 /** Says so where what is meant for other machines leads to an address that none of them reaches. */
 export const OnlyHere = ({ addresses }) => (addresses.length > 0 && addresses.every((one) => HERE.test(one))
-  ? html`<p class="warn">${say("onlyHere", { address: addresses[0] })}</p>` : null);
+  ? html`<p class="warn">This leads to ${addresses[0]}, which only the coordinator's own machine reaches</p>` : null);
 
 /** What to do next, in the coordinator's words; two spaces or a colon stand before the commands in it. */
 export function Advice({ text }) {
@@ -65,7 +64,7 @@ export function Advice({ text }) {
     const [, command, after] = /^((?:stratoswarm|swarmlet) [^,;:]+)([,;:]?)$/.exec(words) || [];
     return command ? html`<${Command} text=${command} />${after} ` : `${words} `;
   };
-  return html`<div class="next">${say("next")}: ${text.trim().replace(/: (?=stratoswarm |swarmlet )/g, ":  ").split(/ {2,}/).map(part)}</div>`;
+  return html`<div class="next">next: ${text.trim().replace(/: (?=stratoswarm |swarmlet )/g, ":  ").split(/ {2,}/).map(part)}</div>`;
 }
 
 /** What was refused: what, what stayed as it was, and what to do. */
@@ -107,7 +106,7 @@ export function useMay() {
 /** Asks before something is done that cannot be taken back. */
 export const Sure = ({ text, yes, act, close }) => html`<div class="panel"><p>${text}</p><div class="tools">
   <button type="button" class="danger" onClick=${() => { close(); act(); }}>${yes}</button>
-  <button type="button" onClick=${close}>${say("cancel")}</button></div></div>`;
+  <button type="button" onClick=${close}>Cancel</button></div></div>`;
 
 const REFRESH_MS = 10000;
 
@@ -131,6 +130,18 @@ const names = new Intl.Collator(undefined, { numeric: true });
 
 /** Orders names as people count: pi-2 stands before pi-10. */
 export const inOrder = names.compare;
+
+/** Returns a number with its noun. */
+export const counted = (n, one, many = `${one}s`) => `${n} ${n === 1 ? one : many}`;
+
+/** Returns the first names of a list for a sentence, and the number of the others. */
+export function few(list, most) {
+  const named = list.length > most ? [...list.slice(0, most), `${list.length - most} more`] : list;
+  return [named.slice(0, -1).join(", "), named.at(-1)].filter(Boolean).join(" and ");
+}
+
+/** Returns the overview of the cluster, once it is known. */
+export const useCluster = () => [...(useTopic("cluster").rows?.values() || [])][0];
 
 /** Renders again each `ms`, for what grows older. */
 export function useClock(ms = 1000) {
@@ -166,9 +177,9 @@ export function size(bytes) {
 export const percent = (permille) => (permille === null || permille === undefined ? "–" : `${Math.round(permille / 10)} %`);
 export const degrees = (celsius) => (celsius === null || celsius === undefined ? "–" : `${Math.round(celsius)} °C`);
 
-/** A share of something as a bar; the words beside it say the same. */
-export function Bar({ permille }) {
-  const tone = permille > 900 ? "bad" : permille > 750 ? "warn" : "good";
+/** A share of something as a bar; the words beside it say the same. A busy processor is no trouble, so few bars warn. */
+export function Bar({ permille, warns }) {
+  const tone = warns && permille > 900 ? "warn" : "good";
   return html`<svg class="bar" viewBox="0 0 1000 1" preserveAspectRatio="none" aria-hidden="true">
     <rect class=${tone} width=${permille || 0} height="1" /></svg>`;
 }
@@ -176,22 +187,23 @@ export function Bar({ permille }) {
 /** A table with a title for each column; on a narrow screen each row stands for itself. Its rows are made of `cell`. */
 export function Table({ name, columns, children }) {
   return html`<div class="wide" tabindex="0" role="region" aria-label=${name}><table class="list">
-    <thead><tr>${columns.map((key) => html`<th scope="col">${say(key)}</th>`)}</tr></thead><tbody>${children}</tbody></table></div>`;
+    <thead><tr>${columns.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead><tbody>${children}</tbody></table></div>`;
 }
 
 /** One value in a row of a table; `kind` is text for one that may be long. */
-export const cell = (column, value, kind = "") => html`<td class=${kind} data-name=${say(column)}>${value}</td>`;
+export const cell = (column, value, kind = "") => html`<td class=${kind} data-name=${column}>${value}</td>`;
 
 /** Returns the beginning of a long list, and a button that shows as many again: what is drawn costs time at each change. */
 export function useSome(list, step) {
   const [most, setMost] = useState(step);
   const left = list.length - most;
-  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>${say("more", { n: left })}</button></p>`];
+  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>and ${left} more</button></p>`];
 }
 
-/** Says that something is not there yet, but only when that takes a moment. */
+/** Says that something is not there yet, but only when that takes a moment, or why it does not come. */
 export function Loading() {
-  return html`<p class="loading" role="status">${say("loading")}</p>`;
+  return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">One moment ...</p>`
+    : html`<h1>No news</h1><p>This page appears by itself as soon as there is news again.</p>`;
 }
 
 /** What is known of something, as pairs of a name and a value; unknown ones are left out. */

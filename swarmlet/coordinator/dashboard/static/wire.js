@@ -1,6 +1,5 @@
 // Talks to the coordinator: requests, and one stream for everything that changes.
 import { useEffect, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { codeOf, newToken } from "./credentials.js";
 import { byRequest, bySocket } from "./carriers.js";
 
@@ -12,10 +11,14 @@ const HOME = location.origin + FOLDER;
 const SESSION = `stratoswarm${FOLDER}`;
 // What names a row of each topic.
 const KEYS = {
-  cluster: "cluster_id", nodes: "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
-  events: "sequence", pairings: "pairing_id",
+  cluster: "cluster_id", nodes: "node_uid", "node-states": "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
+  events: "sequence", pairings: "pairing_id", problems: "problem_id",
 };
+// Topics whose last rows are kept for a time without news.
+const MOST_KEPT = 30;
 const LONGEST_PAUSE_MS = 10000;
+// The code for a coordinator that does not run; its words are for whoever can start it.
+const AWAY = "SWL-700";
 const AGAIN_MS = 10000;
 // A tab that nobody sees needs no news.
 const HIDDEN_MS = 5 * 60 * 1000;
@@ -67,6 +70,18 @@ const token = () => begun().session || "";
 /** Returns whether the server of the page makes join tokens: only one on the user's own machine may know them. */
 export const invites = () => Boolean(begun().invites);
 
+/** Returns whether `stratoswarm ui` serves the page; the coordinator serves it by HTTPS alone. */
+export const isRelayed = () => location.protocol !== "https:";
+
+/** Returns who used the page last in this tab, for a page that is loaded while the coordinator is away. */
+export function lastUser() {
+  try { return JSON.parse(sessionStorage.getItem(SESSION)); } catch { return null; }
+}
+
+export function keepUser(me) {
+  try { sessionStorage.setItem(SESSION, JSON.stringify(me)); } catch { /* a browser that keeps nothing */ }
+}
+
 // ---- requests
 
 // Without a session a proxy may know who we are, by a header of the same name.
@@ -80,14 +95,14 @@ export async function ask(method, path, body, session = token()) {
   try {
     answer = await fetch(HOME + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
   } catch {
-    throw new Refusal({ code: "", what: say("gone") });
+    throw new Refusal({ code: "", what: "The server of this page does not answer. If  stratoswarm ui  has ended, run it again." });
   }
   const text = await answer.text();
   if (answer.ok) return text ? JSON.parse(text) : null;
   if (answer.status === 401) setState("signed-out");
   let told = { code: "", what: `${answer.status} ${answer.statusText}` };
   try { told = JSON.parse(text).error; } catch { /* not one of ours */ }
-  throw new Refusal(told);
+  throw new Refusal(told.code === AWAY ? { code: AWAY, what: "The coordinator does not answer", unchanged: told.unchanged } : told);
 }
 
 // ---- the stream
@@ -182,20 +197,34 @@ export function useLink() {
   return link;
 }
 
-/** Returns the rows of a topic by what names them, as they change; `rows` is null until they are there. */
+const kept = new Map(); // by topic and reference, the oldest first
+
+/** Returns whether any topic was heard since the page was loaded. */
+export const hasRows = () => kept.size > 0;
+
+/**
+ * Returns the rows of a topic by what names them, as they change; `rows` is null until they are there, and without a topic.
+ * While there is no news they are those that any page got last.
+ */
 export function useTopic(topic, ref = "") {
   const [seen, setSeen] = useState({ rows: null, failure: null });
+  const link = useLink();
+  const name = `${topic}/${ref}`;
   useEffect(() => {
-    setSeen({ rows: null, failure: null });
+    if (!topic) return undefined;
     const key = KEYS[topic];
     let rows = new Map();
     return watch(() => (ref ? { topic, ref } : { topic }), (told) => {
-      if (told.error) return setSeen({ rows: null, failure: new Refusal(told.error.error) });
+      if (told.error) return setSeen({ rows: null, failure: new Refusal(told.error.error), ref });
       if (told.snapshot) rows = new Map();
       for (const row of told.snapshot || told.changes || []) rows.set(String(row[key]), row);
-      for (const name of told.gone || []) rows.delete(name);
-      setSeen({ rows, failure: null });
+      for (const gone of told.gone || []) rows.delete(gone);
+      kept.delete(name);
+      kept.set(name, rows);
+      if (kept.size > MOST_KEPT) kept.delete([...kept.keys()][0]);
+      setSeen({ rows, failure: null, ref });
     });
   }, [topic, ref]);
-  return seen;
+  if (seen.ref === ref) return seen;
+  return { rows: (link !== "open" && kept.get(name)) || null, failure: null };
 }

@@ -1,50 +1,74 @@
 // One workload: its replicas, what all of them write, why each is where it is, and what can be done with it.
 import { html, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, cell, Facts, Failure, Loading, State, Sure, Table, useChange, useClock, useMay, useSome } from "./parts.js";
+import { Advice, ago, cell, Facts, Failure, few, Loading, State, Sure, Table, useChange, useClock, useMay, useSome } from "./parts.js";
 import { asked } from "./asked.js";
 import { Logs } from "./logs.js";
+import { Problems } from "./problems.js";
 import { Why } from "./why.js";
+import { Links, WorkState } from "./work.js";
 
 const SHOWN = 50;
-const PHASES = ["settled", "canary", "rolling", "reverting", "paused"];
+const PHASES = {
+  canary: "tried on a few replicas first", rolling: "replicas are exchanged", reverting: "the last good one comes back", paused: "paused",
+};
 const FINISHED = ["succeeded", "failed", "stopped"];
+const OVER = [...FINISHED, "lost"];
+// Modes whose number of replicas nobody chooses.
+const FIXED = ["daemon", "singleton", "cron"];
 
 export function Workload({ path: [ref] }) {
   const { rows, failure } = useTopic("workload", ref);
+  const known = [...(useTopic("problems").rows?.values() || [])];
   const at = useClock(5000);
   const isOperator = useMay()("operator");
   const one = [...(rows?.values() || [])][0];
   if (failure) return html`<h1>${ref}</h1><${Failure} why=${failure} />`;
   if (!one) return html`<${Loading} />`;
+  const problems = known.filter(({ workloads }) => workloads.some((part) => part.workload_id === one.workload_id));
+  const isExplained = one.state === "scheduled" || problems.some(({ detail, kind }) => detail.includes(one.reason) || kind === "nodes-down");
   const waits = one.state === "pending";
-  const why = html`<h2>${say(waits ? "whyWaits" : "whyThere")}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
-  return html`<h1>${one.name}</h1>
-    <p><${State} of=${one.state} /> <span class="quiet">${ago(one.since_ms, at)} ·${" "}
-      ${say("runningOf", { n: one.running, wanted: one.wanted })}${one.succeeded > 0 && `, ${say("succeeded", { n: one.succeeded })}`}</span></p>
-    ${one.reached && html`<p>${say("reachedAt")} ${one.reached}</p>`}
-    ${one.reason && html`<div class="panel"><strong>${one.reason}</strong>
-      ${one.remedy && html`<${Advice} text=${one.remedy} />`}</div>`}
-    ${one.update && html`<${Update} of=${one} isOperator=${isOperator} />`}
+  const why = html`<h2>${waits ? "Why it waits" : "Why it runs there"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
+  const devices = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
+  return html`<div class="heading"><h1>${one.name}</h1><div class="tools"><${Links} of=${one} /></div></div>
+    <p><${WorkState} of=${one} /> <span class="quiet">${ago(one.since_ms, at)} ·</span> ${summary(one)}</p>
+    <${Problems} list=${problems} isOwn />
+    ${one.reason && !isExplained && html`<p class="panel">${one.reason}</p>`}
+    ${one.remedy && html`<div class="panel"><${Advice} text=${one.remedy} /></div>`}
+    ${one.update && one.update.phase !== "settled" && html`<${Update} of=${one} isOperator=${isOperator} />`}
     ${isOperator && !FINISHED.includes(one.state) && html`<${Actions} of=${one} />`}
     ${waits && why}
-    ${one.assignments.length > 0 && html`<h2>${say("output")}</h2><${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} />`}
-    <h2>${say("replicas")}</h2><${Replicas} list=${one.assignments} at=${at} />
+    ${one.assignments.length > 0 && html`<h2>Output</h2>
+      <${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} />
+      <h2>Replicas</h2><${Replicas} list=${one.assignments} at=${at} />`}
     ${!waits && why}
-    <h2>${say("asked")}</h2><${Facts} of=${asked(one.spec)} />`;
+    <h2>Settings</h2><${Facts} of=${asked(one.spec)} />`;
+}
+
+/** Returns in a sentence how many replicas run, and where. */
+function summary(one) {
+  if (one.state === "scheduled" && !one.down) return one.reason;
+  const homes = [...new Set(one.assignments.filter((place) => stateOf(place) === "running").map((place) => place.node))];
+  const where = homes.length ? ` on ${few(homes, 3)}` : "";
+  return `${one.running} of ${one.wanted} replicas run${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
+}
+
+/** Returns the state of a replica for people: its device and its health check count only while it runs. */
+function stateOf(place) {
+  if (OVER.includes(place.state)) return place.state;
+  if (place.node_state === "down") return "down";
+  return place.state === "running" && place.healthy === false ? "ailing" : place.state;
 }
 
 function Update({ of: { workload_id: id, update }, isOperator }) {
   const [change, failure] = useChange();
-  const button = (action) => html`<button type="button"
-    onClick=${() => change("POST", `/v1/workloads/${id}/update`, { action })}>${say(action)}</button>`;
-  return html`<div class="panel"><label>${say("deployment")} ${update.version}: ${PHASES.includes(update.phase) ? say(update.phase) : update.phase}${" "}
+  const button = (action, title) => html`<button type="button"
+    onClick=${() => change("POST", `/v1/workloads/${id}/update`, { action })}>${title}</button>`;
+  return html`<div class="panel"><label class="progress"><span>Deployment ${update.version}: ${PHASES[update.phase] || update.phase}</span>
       <progress max=${update.wanted} value=${update.updated}></progress> ${update.updated}/${update.wanted}</label>
-    ${update.reason && html`<p>${update.failed ? say("failedOne", { n: update.failed }) : `${say("deployment")} ${update.version}`}: ${update.reason}</p>`}
-    ${isOperator && update.phase !== "settled" && html`<div class="tools">
-      ${button(update.phase === "paused" ? "resume" : "pause")} ${button("revert")}</div>`}
-    <p class="quiet">${say("versionMeans")}</p>
+    ${(update.why || (!update.failed && update.reason)) && html`<p>${update.why || update.reason}</p>`}
+    ${isOperator && html`<div class="tools">
+      ${update.phase === "paused" ? button("resume", "Resume") : button("pause", "Pause")} ${button("revert", "Go back")}</div>`}
     <${Failure} why=${failure} /></div>`;
 }
 
@@ -58,24 +82,25 @@ function Actions({ of: one }) {
     if (await change("POST", `${path}/scale`, { replicas: Number(replicas) })) setReplicas(null);
   };
   return html`<form class="tools" onSubmit=${scale}>
-      <label>${say("replicas")} <input type="number" min="0" max="10000" required value=${replicas ?? one.wanted}
-        onInput=${(event) => setReplicas(event.target.value)} /></label>
-      <button disabled=${replicas === null || Number(replicas) === one.wanted}>${say("scale")}</button>
-      <button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>${say("restart")}</button>
-      <button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>${say("stop")}</button></form>
-    ${asking && html`<${Sure} text=${say("stopMeans", { name: one.name })} yes=${say("stopNow", { name: one.name })}
+      ${!FIXED.includes(one.spec.mode) && html`<label>Replicas <input type="number" min="0" max="10000" required
+          value=${replicas ?? one.wanted} onInput=${(event) => setReplicas(event.target.value)} /></label>
+        <button disabled=${replicas === null || Number(replicas) === one.wanted}>Scale</button>`}
+      ${one.spec.mode === "cron" ? html`<button type="button" onClick=${() => change("POST", `${path}/trigger`, {})}>Run now</button>`
+    : html`<button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>Restart</button>`}
+      <button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Stop ...</button></form>
+    ${asking && html`<${Sure} text="All replicas of ${one.name} end." yes="Stop ${one.name}"
       act=${() => change("POST", `${path}/stop`, {})} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }
 
+/** Replicas that are not well come first, and those that have ended last. */
 function Replicas({ list, at }) {
-  const [shown, more] = useSome(list, SHOWN);
-  if (!list.length) return html`<p class="quiet">${say("nothing")}</p>`;
-  return html`<${Table} name=${say("replicas")} columns=${["replica", "device1", "status", "since", "restarts", "deployment", "why"]}>
+  const rank = (place) => (OVER.includes(place.state) ? 2 : stateOf(place) === "running" ? 1 : 0);
+  const [shown, more] = useSome([...list].sort((a, b) => rank(a) - rank(b)), SHOWN);
+  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Restarts", "Deployment", "Why"]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
-        ${cell("device1", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
-        ${cell("status", html`<${State} of=${one.healthy === false ? "ailing" : one.state} />`)}
-        ${cell("since", ago(one.since_ms, at))}${cell("restarts", one.restarts)}${cell("deployment", one.version)}
-        ${cell("why", one.reason, "text")}</tr>`)}<//>
+        ${cell("Device", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
+        ${cell("Since", ago(one.since_ms, at))}${cell("Restarts", one.restarts)}${cell("Deployment", one.version)}
+        ${cell("Why", one.reason, "text")}</tr>`)}<//>
     ${more}`;
 }

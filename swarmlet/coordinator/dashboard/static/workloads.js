@@ -1,21 +1,20 @@
 // All workloads, problems first.
 import { html, useState } from "./vendor/preact.js";
-import { say } from "./words.js";
 import { ask, useTopic } from "./wire.js";
-import { ago, cell, Failure, inOrder, Loading, State, Table, useClock, useMay, useSome } from "./parts.js";
+import { ago, cell, Failure, Loading, Table, useClock, useMay, useSome } from "./parts.js";
+import { Find, found } from "./search.js";
 import { line } from "./shell.js";
+import { Links, replicasOf, stateOf, WorkState, worstFirst } from "./work.js";
 
-const ORDER = ["failed", "pending", "starting", "stopping", "running", "scheduled", "succeeded", "stopped"];
 const FINISHED = 200;
 const SHOWN = 100;
 
-export function Workloads() {
+export function Workloads({ query }) {
   const { rows, failure } = useTopic("workloads");
   const [finished, setFinished] = useState([]);
-  const [asked, setAsked] = useState("");
   const [refused, setRefused] = useState(null);
   const may = useMay();
-  if (failure) return html`<h1>${say("workloads")}</h1><${Failure} why=${failure} />`;
+  if (failure) return html`<h1>Apps</h1><${Failure} why=${failure} />`;
   if (!rows) return html`<${Loading} />`;
   const showFinished = async () => {
     try {
@@ -23,27 +22,27 @@ export function Workloads() {
       setFinished(page.items);
     } catch (why) { setRefused(why); }
   };
-  const wanted = asked.trim().toLowerCase();
-  const list = [...rows.values(), ...finished.filter((one) => !rows.has(one.workload_id))]
-    .filter((one) => `${one.name} ${one.state} ${what(one)}`.toLowerCase().includes(wanted))
-    .sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state) || inOrder(a.name, b.name));
-  return html`<h1>${say("workloads")}</h1>
-    <form class="tools" onSubmit=${(event) => event.preventDefault()}>
-      <label>${say("find")} <input type="search" value=${asked} onInput=${(event) => setAsked(event.target.value)} /></label>
-      <button type="button" onClick=${showFinished}>${say("showFinished")}</button>
-      ${may("operator") && html`<a class="button primary" href="#/run">${say("run")}</a>`}</form>
+  const every = [...rows.values(), ...finished.filter((one) => !rows.has(one.workload_id))];
+  const list = found(every, query.find, describe).sort(worstFirst);
+  return html`<div class="heading"><h1>Apps</h1>${may("operator") && html`<a class="button primary" href="#/run">Run an app</a>`}</div>
+    <div class="tools filters"><${Find} value=${query.find} example="shop nginx down" />
+      <button type="button" onClick=${showFinished}>Show finished ones</button></div>
     <${Failure} why=${refused} />
-    ${list.length === 0 ? html`<p class="quiet">${say("noWork")}</p>` : html`<${List} of=${list} />`}`;
+    ${list.length > 0 ? html`<${List} of=${list} />`
+    : html`<p class="quiet">${every.length ? "No app has all of these words" : "Nothing runs yet"}</p>`}`;
 }
 
 function List({ of: list }) {
   const at = useClock(5000);
   const [shown, more] = useSome(list, SHOWN);
-  return html`<${Table} name=${say("workloads")} columns=${["name", "status", "replicas", "since", "what1", "why"]}>
+  return html`<${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
-        <th scope="row"><a href="#/workloads/${one.workload_id}">${one.name}</a></th>${cell("status", html`<${State} of=${one.state} />`)}
-        ${cell("replicas", `${one.running + one.succeeded}/${one.wanted}`)}${cell("since", ago(one.since_ms, at))}
-        ${cell("what1", html`<code>${what(one)}</code>`, "text")}${cell("why", one.reason, "text")}</tr>`)}<//>${more}`;
+        <th scope="row"><a href="#/workloads/${one.workload_id}">${one.app && !one.name.includes("/") ? `${one.app}/` : ""}${one.name}</a></th>
+        ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
+        ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", one.reason, "text")}
+        <td><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
 }
 
-const what = (one) => [one.spec.image, line(one.spec.command)].filter(Boolean).join(" ").slice(0, 80);
+const what = (one) => [one.spec.image, line(one.spec.command)].filter(Boolean).join(" ");
+const describe = (one) => `app:${one.app || ""} ${one.name} state:${stateOf(one)} image:${what(one)} ${one.reason}
+  ${one.assignments.map((place) => `device:${place.node}`).join(" ")}`;

@@ -22,6 +22,7 @@ import msgspec
 from swarmlet.coordinator.store import (
     audit,
     commands,
+    dismissals,
     node_updates,
     objects,
     queries,
@@ -64,6 +65,8 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.InitCluster: cluster.init_cluster,
     commands.RenewIntermediate: cluster.renew_intermediate,
     commands.SetPairing: cluster.set_pairing,
+    commands.DismissProblem: dismissals.dismiss,
+    commands.ExpireDismissals: dismissals.expire,
     commands.RotateDataKey: _only_log,
     commands.MintToken: cluster.mint_token,
     commands.RevokeToken: cluster.revoke_token,

@@ -77,21 +77,3 @@ def test_each_state_has_a_colour_and_a_symbol_of_its_own() -> None:
     looks = own()["parts.js"].partition("const LOOKS = {")[2].partition("};")[0]
     states = {*NodeState, *Availability, *WorkloadState, *AssignmentState} - {Availability.ACTIVE}
     assert states <= set(re.findall(r"(\w+): \[", looks))
-
-
-def test_the_page_says_only_what_it_has_words_for_and_has_no_idle_words() -> None:
-    texts = own()
-    words = set(re.findall(r"^  (\w+): \[", texts.pop("words.js"), re.MULTILINE))
-    everything = "\n".join(texts.values())
-    said = set(re.findall(r'\bsay\("(\w+)"', everything))
-    assert said <= words
-    named = set(re.findall(r'"(\w+)"', everything))
-    assert words - named == set()
-
-
-def test_each_text_is_there_in_both_languages() -> None:
-    text = re.sub(r"\n    ", " ", own()["words.js"])
-    for line in re.findall(r"^  \w+: \[.*$", text, re.MULTILINE):
-        pair = re.fullmatch(r'  \w+: \["((?:[^"\\]|\\.)+)", "((?:[^"\\]|\\.)+)"\],', line)
-        assert pair, line
-        assert set(re.findall(r"\{\w+\}", pair[1])) == set(re.findall(r"\{\w+\}", pair[2])), line

@@ -1,0 +1,58 @@
+"""``stratoswarm problems``: what is wrong in the cluster, one line for each cause."""
+
+from __future__ import annotations
+
+import argparse
+
+from swarmlet.cli.numbers import age
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.client.api import Api
+from swarmlet.clock import SystemClock
+from swarmlet.errors import Exit
+from swarmlet.model.names import few
+from swarmlet.model.problems import ProblemView
+
+
+def add_ls(parser: Parser) -> None:
+    """Add the options of ``problems ls``."""
+    add_common(parser)
+    parser.add_argument("--all", "-a", action="store_true", help="also show dismissed problems")
+    add_output(parser)
+    parser.set_defaults(run=ls)
+
+
+def add_dismiss(parser: Parser) -> None:
+    """Add the options of ``problems dismiss``."""
+    add_common(parser)
+    parser.add_argument("problem", help="its id")
+    parser.add_argument("--undo", action="store_true", help="show it again")
+    parser.set_defaults(run=dismiss)
+
+
+def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """List the problems, the worst first; the wide table has their next steps."""
+    listed, now_ms = api.cluster.problems(with_dismissed=args.all), SystemClock().wall_ms()
+
+    def row(problem: ProblemView, *, wide: bool) -> list[str]:
+        since = age(now_ms - problem.since_ms) if problem.since_ms else "-"
+        hit = [f"{one.name} {one.running}/{one.wanted}" for one in problem.workloads if problem.nodes]
+        why = problem.detail or (hit and f"it affects {few(hit, 5)}") or "-"
+        dismissed, step = [problem.dismissed_by or "-"] * args.all, [problem.next_step or "-"] * wide
+        return [problem.problem_id, since, *dismissed, problem.summary, why, *step]
+
+    def table(wide: bool) -> tuple[list[str], list[list[str]]]:
+        headers = ["ID", "SINCE", *["DISMISSED BY"] * args.all, "PROBLEM", "WHY", *["NEXT"] * wide]
+        return headers, [row(problem, wide=wide) for problem in listed.items]
+
+    render.emit(listed, args.output, table=table, names=lambda: [one.problem_id for one in listed.items])
+    if not listed.items and args.output in {"table", "wide"}:
+        render.say("all is well")
+    return Exit.DONE
+
+
+def dismiss(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Dismiss a problem for all users, or take that back."""
+    api.cluster.dismiss_problem(args.problem, undo=args.undo)
+    render.out(f"{args.problem} is " + ("shown again" if args.undo else "dismissed until it happens again"))
+    return Exit.DONE

@@ -1,0 +1,129 @@
+// Every device of the first page: as cards, as the cells of a map, or as a table.
+import { Component, html } from "./vendor/preact.js";
+import { Bar, cell, degrees, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
+import { Find, found, setQuery } from "./search.js";
+
+/** So many devices have room for a card each; more are cells of a map. */
+export const MOST_CARDS = 60;
+const SHOWN_LINES = 100;
+const GROUPS = { class: (node) => node.node_class, state: (node) => stateName(mood(node)), version: (node) => node.version };
+
+export function Devices({ nodes: rows, work, problems, query }) {
+  const may = useMay();
+  const nodes = [...rows.values()].sort((a, b) => inOrder(a.name, b.name));
+  const isMap = nodes.length > MOST_CARDS;
+  const by = query.by ?? (isMap ? "class" : "");
+  const labels = [...new Set(nodes.flatMap((node) => Object.keys(node.labels)))].sort();
+  const shown = query.find ? found(nodes, query.find, describer(work, problems)) : nodes;
+  const groups = new Map();
+  for (const node of shown) {
+    const name = group(node, by);
+    if (!groups.has(name)) groups.set(name, []);
+    groups.get(name).push(node);
+  }
+  return html`<section aria-labelledby="devices" class=${query.table ? "whole" : ""}>
+    <div class="heading"><h2 id="devices">Devices <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span></h2>
+      ${may("admin") && html`<a class="button" href="#/add">Add a device</a>`}</div>
+    <div class="tools filters"><${Find} value=${query.find} example="city=berlin hot" />
+      <label>Group by <select value=${by} onChange=${(event) => setQuery({ by: event.target.value })}>
+        <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option>${name}</option>`)}
+        ${labels.map((name) => html`<option value="label:${name}">${name}</option>`)}</select></label>
+      <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
+        As a table</button></div>
+    ${shown.length === 0 && html`<p class="quiet">No device has all of these words</p>`}
+    <div class=${isMap && !query.table ? "groups" : ""}>
+      ${[...groups].sort(([a], [b]) => inOrder(a, b)).map(([name, some]) => html`<div key=${name}>
+        ${by && html`<h3>${name} <span class="quiet">${some.length}</span></h3>`}
+        <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} /></div>`)}</div>
+  </section>`;
+}
+
+/** Returns what gives the text in which a device is searched: its facts, ailments, work and problems. */
+function describer(work, problems) {
+  const more = new Map();
+  const add = (name, text) => more.set(name, `${more.get(name) || ""} ${text}`);
+  for (const one of work) {
+    const homes = new Set(one.assignments.filter((place) => ["preparing", "running"].includes(place.state)).map((place) => place.node));
+    homes.forEach((name) => add(name, `app:${one.app || ""} workload:${one.name} image:${one.spec.image || ""}`));
+  }
+  problems.forEach((one) => one.nodes.forEach(({ name }) => add(name, `problem:${one.problem_id}`)));
+  return (node) => `${node.name} class:${node.node_class} ${node.arch} version:${versionOf(node)} state:${mood(node)}
+    ${stateName(mood(node))} ${node.seen} ${node.ailments.join(" ")} ${more.get(node.name) || ""}
+    ${Object.entries(node.labels).map((pair) => pair.join("=")).join(" ")}`;
+}
+
+function group(node, by) {
+  if (!by.startsWith("label:")) return Object.hasOwn(GROUPS, by) ? GROUPS[by](node) : "";
+  const name = by.slice("label:".length);
+  return Object.hasOwn(node.labels, name) ? node.labels[name] : `without ${name}`;
+}
+
+function Cards({ nodes }) {
+  return html`<ul class="cards">${nodes.map((node) => html`<${Card} key=${node.node_uid} node=${node} />`)}</ul>`;
+}
+
+function facts(node) {
+  if (mood(node) !== "ready") return node.ailments.length && node.state === "ready" ? node.ailments : [stateName(mood(node))];
+  return [node.node_class.toLowerCase(), node.temperature_c !== null && degrees(node.temperature_c), node.workloads > 0 && `${node.workloads} at work`];
+}
+
+class Card extends Component {
+  shouldComponentUpdate(next) { return next.node !== this.props.node; }
+
+  render({ node }) {
+    const [tone, symbol] = look(mood(node));
+    const isThere = node.state !== "down"; // what it measured last is no news
+    const cpu = isThere ? node.cpu_permille : null;
+    const memory = isThere && node.memory_total ? 1000 * node.memory_used / node.memory_total : null;
+    return html`<li><a class="card" href="#/nodes/${node.node_uid}">
+      <strong><span class=${tone} title=${stateName(mood(node))}>${symbol}</span> ${node.name}</strong>
+      <span class="quiet">Processor ${percent(cpu)}<${Bar} permille=${cpu} /></span>
+      <span class="quiet">Memory ${percent(memory)}<${Bar} permille=${memory} warns /></span>
+      <span class="quiet">${facts(node).filter(Boolean).join(" · ")}</span>
+    </a></li>`;
+  }
+}
+
+/** One stop of the Tab key for a whole group; the arrow keys go from cell to cell. */
+function Cells({ nodes }) {
+  const move = (event) => {
+    const cells = [...event.currentTarget.querySelectorAll("a")];
+    const row = cells.filter((cell) => cell.offsetTop === cells[0].offsetTop).length;
+    const step = { ArrowRight: 1, ArrowLeft: -1, ArrowDown: row, ArrowUp: -row }[event.key];
+    const next = step && cells[cells.indexOf(document.activeElement) + step];
+    if (next) { event.preventDefault(); next.focus(); }
+  };
+  return html`<ul class="map" onKeyDown=${move}>${nodes.map((node, at) => html`
+    <${Cell} key=${node.node_uid} uid=${node.node_uid} told="${node.name}: ${stateName(mood(node))}" state=${mood(node)} first=${at === 0} />`)}</ul>`;
+}
+
+/** Drawn anew only when its node is in another state: a thousand of them report their load all the time. */
+class Cell extends Component {
+  shouldComponentUpdate(next) { return next.told !== this.props.told || next.first !== this.props.first; }
+
+  render({ uid, told, state, first }) {
+    const [tone, symbol] = look(state);
+    return html`<li><a class="cell ${tone}" href="#/nodes/${uid}" title=${told} aria-label=${told}
+      tabindex=${first ? 0 : -1}><span aria-hidden="true">${symbol}</span></a></li>`;
+  }
+}
+
+const COLUMNS = ["Name", "Status", "Processor", "Memory", "Temperature", "Free disk", "Work", "Version"];
+
+function Lines({ nodes, name }) {
+  const [shown, more] = useSome(nodes, SHOWN_LINES);
+  return html`<${Table} name=${name || "All devices"} columns=${COLUMNS}>
+    ${shown.map((node) => html`<${Line} key=${node.node_uid} node=${node} />`)}<//>${more}`;
+}
+
+class Line extends Component {
+  shouldComponentUpdate(next) { return next.node !== this.props.node; }
+
+  render({ node }) {
+    const now = node.state === "down" ? {} : node; // what it measured last is no news
+    return html`<tr><th scope="row"><a href="#/nodes/${node.node_uid}">${node.name}</a></th>
+      ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("Processor", percent(now.cpu_permille))}
+      ${cell("Memory", `${size(now.memory_used)} / ${size(node.memory_total)}`)}${cell("Temperature", degrees(now.temperature_c))}
+      ${cell("Free disk", size(now.disk_free))}${cell("Work", node.workloads)}${cell("Version", versionOf(node))}</tr>`;
+  }
+}

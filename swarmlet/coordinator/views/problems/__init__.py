@@ -1,0 +1,1 @@
+"""Finds what is wrong in a cluster, and groups it by cause. Pure."""

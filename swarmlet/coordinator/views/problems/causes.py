@@ -1,0 +1,130 @@
+"""Groups symptoms into one problem for each cause, and describes it in one sentence. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from swarmlet.coordinator.store.dismissals import Dismissal
+from swarmlet.coordinator.views.problems.symptoms import Stranded, Symptom
+from swarmlet.model.brief_views import NodeRow
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.names import few
+from swarmlet.model.problems import AffectedWorkload, ProblemKind, ProblemView
+from swarmlet.model.views import NodeName
+
+#: Nodes that go down within so many milliseconds of each other make one outage.
+OUTAGE_MS: Final = 300_000
+#: Most names in a sentence, and most values of a label that describe an outage.
+_NAMED: Final = 3
+_RANKS: Final = {kind: rank for rank, kind in enumerate(ProblemKind)}
+#: The sentences for one subject and for several.
+_SENTENCES: Final = {
+    ProblemKind.WORK_DOWN: ("{} is down", "{} are down"),
+    ProblemKind.UPDATE_FAILED: ("The update of {} failed",) * 2,
+    ProblemKind.NODES_DOWN: ("{} is down", "{} are down"),
+    ProblemKind.WORK_FAILED: ("{} has failed", "{} have failed"),
+    ProblemKind.WORK_WAITS: ("{} waits", "{} wait"),
+    ProblemKind.WORK_AILING: ("{} does not run well", "{} do not run well"),
+    ProblemKind.NODES_AILING: ("{} needs a look", "{} need a look"),
+    ProblemKind.NODES_LATE: ("{} does not answer", "{} do not answer"),
+}
+
+
+class Problem(NamedTuple):
+    """A problem with the keys of its symptoms."""
+
+    view: ProblemView
+    symptoms: tuple[str, ...]
+
+
+def problems(
+    found: Iterable[Symptom | Stranded], nodes: Sequence[NodeRow], dismissed: Mapping[str, Dismissal]
+) -> list[Problem]:
+    """Return the problems among ``nodes``, the worst first and dismissed ones last.
+
+    A new symptom never joins dismissed ones: it makes a problem of its own.
+    """
+    symptoms, stranded = list[Symptom](), defaultdict[str, list[AffectedWorkload]](list)
+    for one in found:
+        if isinstance(one, Symptom):
+            symptoms.append(one)
+        else:
+            for node_uid in one.node_uids:
+                stranded[node_uid].append(one.workload)
+    groups = defaultdict[tuple[ProblemKind, str, bool], list[Symptom]](list)
+    for one in _with_outages(sorted(symptoms, key=lambda one: (one.since_ms or 0, one.key))):
+        groups[one.kind, one.cause, one.key in dismissed].append(one)
+    labels = Counter(pair for node in nodes for pair in node.labels.items())
+    made = [
+        Problem(_view(group, stranded, labels, dismissed.get(group[0].key)), tuple(one.key for one in group))
+        for group in groups.values()
+    ]
+    return sorted(made, key=lambda one: (bool(one.view.dismissed_by), one.view.rank, one.view.summary))
+
+
+def _with_outages(symptoms: Iterable[Symptom]) -> Iterator[Symptom]:
+    """Give nodes that went down together one cause; ``symptoms`` come oldest first."""
+    cause, last_ms = "", -OUTAGE_MS - 1
+    for one in symptoms:
+        if one.kind is not ProblemKind.NODES_DOWN:
+            yield one
+            continue
+        since_ms = one.since_ms or 0
+        cause, last_ms = one.key if since_ms - last_ms > OUTAGE_MS else cause, since_ms
+        yield one._replace(cause=cause)
+
+
+def _view(
+    group: Sequence[Symptom],
+    stranded: Mapping[str, Sequence[AffectedWorkload]],
+    labels: Counter[tuple[str, str]],
+    dismissal: Dismissal | None,
+) -> ProblemView:
+    kind, nodes = group[0].kind, sorted((one.node for one in group if one.node), key=lambda node: node.name)
+    is_away = kind in {ProblemKind.NODES_DOWN, ProblemKind.NODES_LATE}
+    of_nodes = (workload for node in nodes if is_away for workload in stranded.get(node.node_uid, ()))
+    workloads = sorted(
+        {*of_nodes, *(one.workload for one in group if one.workload)},
+        key=lambda one: (one.running > 0, one.name),
+    )
+    stops_work = kind is ProblemKind.NODES_DOWN and any(not one.running for one in workloads)
+    # The parts of an application that only went back with the failed one quote its reason.
+    main = min(group, key=lambda one: len(one.detail))
+    return ProblemView(
+        problem_id=sha256_hex(group[0].key.encode())[:8],
+        kind=kind,
+        rank=_RANKS[ProblemKind.WORK_DOWN if stops_work else kind],
+        is_critical=_RANKS[kind] <= _RANKS[ProblemKind.WORK_FAILED],
+        summary=_summary(main, nodes, workloads) + (_place(nodes, labels) if is_away else ""),
+        detail="" if kind is ProblemKind.NOTE else main.detail,
+        next_step=main.next_step,
+        since_ms=group[0].since_ms,
+        nodes=tuple(NodeName(node.node_uid, node.name, node.state) for node in nodes),
+        workloads=tuple(workloads),
+        dismissed_by=dismissal.actor if dismissal else "",
+        dismissed_ms=dismissal.at_ms if dismissal else None,
+    )
+
+
+def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[AffectedWorkload]) -> str:
+    if main.kind is ProblemKind.NOTE:
+        return main.detail
+    names = [one.name for one in nodes or workloads]
+    subject = f"{len(names)} devices" if len(nodes) > _NAMED else few(names, _NAMED)
+    return _SENTENCES[main.kind][len(names) > 1].format(subject)
+
+
+def _place(nodes: Sequence[NodeRow], labels: Counter[tuple[str, str]]) -> str:
+    """Return the label that sets many nodes apart, if one does: nearly all nodes with it are among them."""
+    if len(nodes) <= _NAMED:
+        return ""
+    places = []
+    for key in set(nodes[0].labels).intersection(*(node.labels for node in nodes)):
+        values = sorted({node.labels[key] for node in nodes})
+        alike = sum(labels[key, value] for value in values)
+        has_others = any(name == key and value not in values for name, value in labels)
+        if len(values) <= _NAMED and has_others and 5 * len(nodes) >= 4 * alike:
+            places.append((alike, len(values), f", all with {key} {' or '.join(values)}"))
+    return min(places)[2] if places else ""
