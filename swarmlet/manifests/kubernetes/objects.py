@@ -128,6 +128,12 @@ class Pod:
         fields = (self.spec.at(name) for name in ("nodeName", "nodeSelector", "topologySpreadConstraints"))
         return any(fields) or any(self.spec.at("affinity").entries().values())
 
+    @cached_property
+    def has_service_links(self) -> bool:
+        """Whether it gets the variables of its namespace's Services."""
+        links = self.spec.at("enableServiceLinks")
+        return links.flag() or not links.is_given
+
     def port_number(self, port: Part) -> int:
         """Return the number of a port that may be given by a container's name for it; 0 if there is none."""
         name = port.text()

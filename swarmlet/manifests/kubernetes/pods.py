@@ -230,8 +230,7 @@ def _set_services(draft: Draft) -> None:
     pod, namespace = draft.pod, draft.sources.namespace
     if not namespace.has_addresses:
         return
-    links = pod.spec.at("enableServiceLinks")
-    draft.put("pod.service_links", links.flag() or not links.is_given, links)
+    draft.put("pod.service_links", pod.has_service_links, pod.spec.at("enableServiceLinks"))
     if draft.container is not pod.containers[0]:
         return
     draft.put("pod.as_before", namespace.is_as_before(pod), pod.top)

@@ -187,6 +187,9 @@ def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | Non
     namespace = draft.sources.namespace
     if name not in namespace.variables or namespace.is_as_before(draft.pod):
         return None
+    if not draft.pod.has_service_links:
+        origin.warn(f"$({name}) stays as it is written, since enableServiceLinks is false")
+        return None
     text, key = namespace.variables[name]
     draft.sources.uses.add(key)
     return _Variable(text, origin)

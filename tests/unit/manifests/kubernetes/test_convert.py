@@ -307,6 +307,16 @@ def test_arguments_may_name_the_variables_of_a_service() -> None:
     assert only(web, workload("my-db"), service("my-db")).command == ("my-db:80",)
 
 
+def test_without_service_links_the_variables_of_a_service_stay_as_they_are_written() -> None:
+    words = "command: ['$(DB_SERVICE_HOST)'], args: ['$(DB_SERVICE_PORT)']"
+    env = "env: [{name: A, value: '$(DB_SERVICE_HOST)'}, {name: DB_SERVICE_PORT, value: own}]"
+    objects = workload("web", f"{words}, {env}", "enableServiceLinks: false"), workload("db"), service("db")
+    web = only(*objects)
+    assert (web.container.entrypoint, web.command) == (("$(DB_SERVICE_HOST)",), ("own",))
+    assert web.env["A"] == "$(DB_SERVICE_HOST)"
+    assert "$(DB_SERVICE_HOST) stays as it is written" in warnings(*objects)
+
+
 def test_names_that_will_not_be_found_get_a_warning() -> None:
     db = (workload("db"), service("db"))
     for web, words in (
