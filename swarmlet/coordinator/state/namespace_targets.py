@@ -34,6 +34,9 @@ def namespace_targets(app: str, rows: Iterable[WorkloadRecord]) -> list[Target]:
             if serves(row) or name not in external:  # a task keeps what it began with
                 names, backends = host_names(name, namespace), (Backend(row),)
                 external[name] = Target(TargetKind.EXTERNAL, names[2], backends, names, external=host.lower())
+    for name, target in external.items():
+        if target.external != name and (target.external in selected or target.external in external):
+            external[name] = target._replace(external=host_names(target.external, namespace)[-1])
     services = [_service(namespace, pods) for pods in selected.values()]
     return [*services, *(external[name] for name in external if name not in selected), *replicas]
 

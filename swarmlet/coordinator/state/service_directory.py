@@ -28,6 +28,8 @@ from swarmlet.model.workload import WorkloadSpec
 MOST_TARGETS: Final = 240
 #: The targets of other namespaces that one namespace looks at; ``why`` names those that get no room.
 _MOST_OFFERED: Final = MOST_TARGETS + 100
+#: The most names through which an external name leads.
+_LONGEST_CHAIN: Final = 16
 
 
 class Missed(NamedTuple):
@@ -241,8 +243,8 @@ class ServiceDirectory:
         """Yield the oldest targets of other namespaces, and those to which an external name of one leads."""
         for targets in self._across.values():
             yield from islice((target for target in targets if target.row.spec.app != app), _MOST_OFFERED)
-        named = (self._across_by_name.get(target.external) for target in self._namespaces[app])
-        yield from (target for target in named if target and target.row.spec.app != app)
+        for own in self._namespaces[app]:
+            yield from (target for target in _chain(own, self._across_by_name) if target.row.spec.app != app)
 
     def _shared_by(self, row: WorkloadRecord) -> Iterable[tuple[str, str]]:
         return () if row.workload_id in self._ended else shared_names(row.spec)
@@ -262,11 +264,23 @@ def _told(target: Target, name: str) -> str:
     return name if target.kind is TargetKind.WORKLOAD else ""
 
 
+def _chain(target: Target, by_name: Mapping[str, Target]) -> list[Target]:
+    """Return the targets through which an external name leads; none if they form a loop."""
+    chain: dict[str, Target] = {}
+    while (following := by_name.get(target.external)) and following.service != target.service:
+        if "." not in target.external and following.row.spec.app != target.row.spec.app:
+            break  # a short name counts in its own namespace alone
+        if following.service in chain or len(chain) == _LONGEST_CHAIN:
+            return []
+        chain[following.service] = target = following
+    return [*chain.values()]
+
+
 def _named(holders: Mapping[str, Target]) -> Iterator[Target]:
     """Yield each target with the names that it has got; an address that two have stays with the first."""
     names, targets = defaultdict[str, list[str]](list), dict[str, Target]()
     for name, holder in holders.items():
-        target = holders.get(holder.external, holder)  # an external name may be that of a Service
+        target = (holder, *_chain(holder, holders))[-1]
         names[target.service].append(name)
         targets.setdefault(target.service, target)
     addresses: dict[str, str] = {}

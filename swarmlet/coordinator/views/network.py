@@ -31,6 +31,7 @@ from swarmlet.model.views import NetworkView, ReachView
 #: The most entries of each list.
 _MOST: Final = 100
 _BORDER: Final = "a limited person may enter one of the two, and does not see the other"
+_IN_CLUSTER: Final = (".svc", ".svc.cluster.local")
 _SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 
 
@@ -94,6 +95,9 @@ def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
 def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
     """Return the ports at which a target answers, or why it does not."""
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
+    if target.external.endswith(_IN_CLUSTER):
+        why = f"it leads to {target.external}, and from there to no pod, or in a loop"
+        return view(why=why, external=target.external)
     if target.external:
         return view(external=target.external)
     whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()

@@ -138,3 +138,32 @@ def test_an_external_name_leads_to_a_service_for_which_the_network_has_no_room_o
     others = [pod(f"n{age}/web", http("web"), created_ms=age) for age in range(500)]
     caller = pod("ops/probe", external={"way": "web.n499.svc.cluster.local"})
     assert found(ServiceDirectory([*others, caller]), caller)["way"].workload_ids == ("n499-web",)
+
+
+def test_a_chain_of_external_names_leads_to_its_end_through_other_namespaces() -> None:
+    ways = {"a": "b.ops.svc.cluster.local", "b": "way.shop.svc.cluster.local", "out": "post.shop.svc"}
+    caller = pod("ops/probe", http("api"), external=ways)
+    shop = pod("shop/api", http("api"), external={"way": "api", "post": "mail", "mail": "example.com"})
+    targets = ServiceDirectory([caller, shop]).found_by(caller).values()
+    ends = {name: (one.workload_ids, one.external) for one in targets for name in one.names}
+    assert ends["a"] == ends["b"] == ends["way.shop"] == (("shop-api",), "")
+    assert ends["out"] == ends["post.shop"] == ((), "example.com")
+
+
+def test_a_chain_leads_to_a_service_for_which_the_network_has_no_room_otherwise() -> None:
+    others = [pod(f"n{age}/web", http("web"), created_ms=age) for age in range(500)]
+    between = pod("late/web", external={"hop": "web.n499.svc.cluster.local"}, created_ms=500)
+    caller = pod("ops/probe", external={"way": "hop.late.svc.cluster.local"})
+    assert found(ServiceDirectory([*others, between, caller]), caller)["way"].workload_ids == ("n499-web",)
+
+
+def test_external_names_in_a_loop_lead_to_no_pod_and_one_may_name_a_host_like_itself() -> None:
+    caller = pod("ops/probe", external={"a": "b", "b": "a.ops.svc", "into": "a", "nas": "nas", "disk": "nas"})
+    targets = found(ServiceDirectory([caller]), caller)
+    assert {name: (one.workload_ids, one.external) for name, one in targets.items()} == {
+        "a": ((), "b.ops.svc.cluster.local"),
+        "b": ((), "a.ops.svc"),
+        "into": ((), "a.ops.svc.cluster.local"),
+        "nas": ((), "nas"),
+    }
+    assert "disk" in targets["nas"].names
