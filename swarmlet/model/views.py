@@ -319,7 +319,7 @@ class AssignmentView(msgspec.Struct, frozen=True, gc=False):
 
 
 class ReachView(msgspec.Struct, frozen=True, gc=False):
-    """A workload that another one finds under ``names``, and its ports; without any, ``why`` says why.
+    """A workload that another one finds under ``names``, and its ports; ``why`` explains missing ones.
 
     A Service of Kubernetes stands under its name; ``external`` is the host of an ``ExternalName``.
     """

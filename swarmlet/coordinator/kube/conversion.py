@@ -110,6 +110,17 @@ def affected(
     }
 
 
+def services_of(key: Key, records: Mapping[Key, Record]) -> list[Key]:
+    """Return the Services that select the pods of an object or have its name; none for a task."""
+    namespace = Namespace(key.namespace, _manifests(records), Options())
+    pods = [pod for pod in namespace.pods if pod.key == key and pod.mode in {"service", "daemon"}]
+    return [
+        service.key
+        for service in namespace.services
+        if any(service.selects(pod) or service.key.name == key.name for pod in pods)
+    ]
+
+
 def _changes_routes(changed: Collection[Key], namespace: Namespace) -> bool:
     secrets = {name for names in namespace.routing.secrets.values() for name in names}
     return any(key.kind == "Ingress" or (key.kind == "Secret" and key.name in secrets) for key in changed)

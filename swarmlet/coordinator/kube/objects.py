@@ -29,9 +29,11 @@ from swarmlet.coordinator.kube.views.values import mapping
 from swarmlet.coordinator.mesh.node_events import MOST
 from swarmlet.coordinator.state.domains import proxy_addresses
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.views.network import why_refused
 from swarmlet.coordinator.views.nodes import node_view
-from swarmlet.manifests.kubernetes.names import DEFAULT, Key
+from swarmlet.manifests.kubernetes.names import DEFAULT, Key, host_names
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+from swarmlet.manifests.kubernetes.service_faults import why_without_pods
 from swarmlet.manifests.kubernetes.services import Place, Service
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
@@ -67,6 +69,7 @@ class Objects:
         self._selection = selection
         self._probes = probes
         self._reasons = Reasons(self._cluster, context.services.planning)
+        self._labels: dict[str, dict[Key, Object]] = {}
 
     def of_kind(self, kind: str) -> Iterator[Object]:
         """Yield the objects of a kind; of two with one name the later one counts."""
@@ -174,7 +177,7 @@ class Objects:
         for key, record in list(self._records.items()):
             if key.kind == kind and self._selection.has(key.namespace, key.name):
                 yield (
-                    service_view(key, record, host, self._why_closed)
+                    service_view(key, record, host, self._why_closed, self._why_unanswered)
                     if kind == "Service"
                     else stored_view(key, record)
                 )
@@ -196,6 +199,15 @@ class Objects:
             for port in row.spec.ports
             if port.publish and not is_over(self._cluster, row)
         }
+
+    def _why_unanswered(self, service: Service) -> str:
+        """Return why a Service selects no pod, or why its ready pods refuse one of its ports."""
+        network, (_, namespace, name) = self._context.services.network, service.key
+        if namespace not in self._labels:
+            self._labels[namespace] = self._all_owners.labels_in(namespace)
+        target = network.directory.service(host_names(name, namespace)[-1])
+        refusal = why_refused(self._cluster, network, target) if target else ""
+        return why_without_pods(service, self._labels[namespace]) or refusal
 
     def _why_closed(self, service: Service) -> str:
         """Return why a published port of a Service does not lead to its pods; empty if it has none yet."""

@@ -101,6 +101,11 @@ class Owners(NamedTuple):
     by_key: dict[Key, Owner]
     deleted: tuple[Owner, ...]
 
+    def labels_in(self, namespace: str) -> dict[Key, Object]:
+        """Return the labels of the pods of each object in a namespace."""
+        near = (owner for key, owner in self.by_key.items() if key.namespace == namespace)
+        return {owner.key: mapping(owner.template(), "metadata", "labels") for owner in near}
+
 
 def grouped(cluster: ClusterState, records: Mapping[Key, Record]) -> Owners:
     """Return the objects for all workloads of a cluster."""

@@ -243,6 +243,7 @@ _COLUMNS: Final[dict[str, tuple[Column, ...]]] = {
         Column("Port(s)", lambda service: _ports(service) or _NONE),
         _AGE,
         Column("Selector", lambda service: _pairs(mapping(service, "spec", "selector")), is_wide=True),
+        _WHY,
     ),
     "Ingress": (
         _NAME,

@@ -142,6 +142,18 @@ class ServiceDirectory:
         """Return what an application finds."""
         return self._reach_of(app) if app in self._members else _NOTHING
 
+    def service(self, full_name: str) -> Target | None:
+        """Return a Service of Kubernetes that selects a workload."""
+        target = self._across_by_name.get(full_name)
+        return target if target and target.kind is TargetKind.SERVICE else None
+
+    def services_of(self, row: WorkloadRecord) -> list[Target]:
+        """Return the Services of Kubernetes that select a workload."""
+        targets = self._namespaces.get(app_of(row.spec), ())
+        return [
+            one for one in targets if one.kind is TargetKind.SERVICE and row.workload_id in one.workload_ids
+        ]
+
     @cached_property
     def callers(self) -> Mapping[str, Collection[str]]:
         """The applications that find each workload, by its id."""

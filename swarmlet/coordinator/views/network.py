@@ -21,7 +21,7 @@ from swarmlet.coordinator.state.service_directory import (
     finds_names,
     needs,
 )
-from swarmlet.coordinator.state.targets import Target, TargetKind
+from swarmlet.coordinator.state.targets import Target, TargetKind, serves
 from swarmlet.link.network_messages import NetworkReport, route_ports
 from swarmlet.model.features import NETWORK
 from swarmlet.model.names import few
@@ -31,6 +31,8 @@ from swarmlet.model.views import NetworkView, ReachView
 #: The most entries of each list.
 _MOST: Final = 100
 _BORDER: Final = "a limited person may enter one of the two, and does not see the other"
+_NOT_READY: Final = "no replica is ready"
+_LISTENS: Final = "it listens at port"
 _IN_CLUSTER: Final = (".svc", ".svc.cluster.local")
 _SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 
@@ -62,7 +64,7 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         tuple(reaches),
         {caller: _names_of(row, directory.reach_of(caller)) for caller in callers[:_MOST]},
         dict(sorted(opened)[:_MOST]),
-        (*lost, *islice(_problems(cluster, network, row, reports), _MOST)),
+        (*lost, *_misled(cluster, network, row), *islice(_problems(cluster, network, row, reports), _MOST)),
     )
 
 
@@ -93,7 +95,7 @@ def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
 
 
 def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
-    """Return the ports at which a target answers, or why it does not."""
+    """Return the ports at which a target answers, and why it does not at all, or at some of a Service."""
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
     if target.external.endswith(_IN_CLUSTER):
         why = f"it leads to {target.external}, and from there to no pod, or in a loop"
@@ -110,13 +112,13 @@ def reached(cluster: ClusterState, network: NetworkState, target: Target) -> Rea
                 well.append(record)
     if target.cluster_ip or (target.kind is TargetKind.DOMAIN and target.port):
         ports &= {*target.declared, target.port}
-    if ports or not well:
-        why = "" if ports else "no replica is ready"
+    closed = {*target.declared} - ports if target.cluster_ip or not ports else set()
+    if (ports and not closed) or not well:
+        why = "" if ports else _NOT_READY
     elif listening:
-        wanted = {
-            one.ports.get(port, port) for one in target.backends for port in (*target.declared, target.port)
-        }
-        why = f"it listens at port {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
+        asked = closed if ports else {*closed, target.port}
+        wanted = {one.ports.get(port, port) for one in target.backends for port in asked}
+        why = f"{_LISTENS} {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
     elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
         why = "the agents of its nodes are too old for names"
     elif target.row.spec.kind.needs_engine:
@@ -124,6 +126,20 @@ def reached(cluster: ClusterState, network: NetworkState, target: Target) -> Rea
     else:
         why = "it does not listen on $SWARM_PORT"
     return view(tuple(sorted(ports)), why)
+
+
+def why_refused(cluster: ClusterState, network: NetworkState, target: Target) -> str:
+    """Return why the ready pods of a Service refuse one of its ports; a headless one promises no port."""
+    why = reached(cluster, network, target).why if target.cluster_ip and target.declared else ""
+    return "" if why == _NOT_READY else why
+
+
+def _misled(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
+    """Yield the Services of a pod that lead past its ports; one that listens nowhere may still be starting."""
+    for target in network.directory.services_of(row) if serves(row) else ():
+        why = why_refused(cluster, network, target) if _is_visible(cluster, target) else ""
+        if why.startswith(_LISTENS):
+            yield f"its Service {target.names[0]} refuses connections so far: {why}"
 
 
 def _listed(ports: Iterable[int]) -> str:

@@ -21,6 +21,7 @@ from swarmlet.manifests.kubernetes.ingresses import INGRESS, Routing, ingress_in
 from swarmlet.manifests.kubernetes.names import Key, Manifest, is_usable_ip
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
+from swarmlet.manifests.kubernetes.service_faults import near_miss, why_undeclared
 from swarmlet.manifests.kubernetes.services import Place, Service, protocol_of, target_of
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import is_node_name
@@ -29,7 +30,7 @@ from swarmlet.model.spec import HOSTNAME
 
 #: The reason why a pod that could run together finds no names, and is not found.
 SPREAD: Final = "is spread over nodes"
-#: The reason why a Service leads nowhere; kubectl does not hear it, as it sends the pods a moment later.
+#: The reason why a Service leads nowhere; kubectl hears it only with a hint, as it may send the pods next.
 NO_PODS: Final = "it selects no workload so far"
 
 
@@ -243,6 +244,8 @@ class Namespace:
             )
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason and (service.type == "ClusterIP" or not pods):
+            hint = "" if pods else near_miss(service, {pod.key: pod.labels for pod in self.pods})
+            reason += f"; {hint}" if hint else ""
             service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
         if service.type != "ClusterIP" and pods[1:]:
             service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
@@ -264,9 +267,11 @@ class Namespace:
         is_direct = service.has_udp or not self.has_addresses
         if not target:
             port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
-        elif service.type != "ClusterIP":
+        elif doubt := why_undeclared(service, port, pods):
+            port.at("targetPort").warn(doubt)
+        if not target or service.type != "ClusterIP":
             return
-        elif protocol_of(port) and not any(map(self.is_together, pods)):
+        if protocol_of(port) and not any(map(self.is_together, pods)):
             port.warn(f"UDP does not reach {name}: only pods that run together get it by name")
         elif target != number and is_direct and any(map(self.is_together, pods)):
             port.warn(

@@ -134,6 +134,12 @@ class Pod:
         links = self.spec.at("enableServiceLinks")
         return links.flag() or not links.is_given
 
+    @cached_property
+    def declared_ports(self) -> set[int]:
+        """The numbers of the ports that its containers name."""
+        ports = (item for container in self.containers for item in container.at("ports").items())
+        return {item.at("containerPort").whole() for item in ports} - {0}
+
     def port_number(self, port: Part) -> int:
         """Return the number of a port that may be given by a container's name for it; 0 if there is none."""
         name = port.text()

@@ -81,7 +81,8 @@ class Service:
         return self.spec.at("ports").items()
 
     @cached_property
-    def _selector(self) -> dict[str, str]:
+    def selector(self) -> dict[str, str]:
+        """The labels that its pods have."""
         return self.spec.at("selector").labels()
 
     def selects(self, pod: Pod) -> bool:
@@ -90,9 +91,7 @@ class Service:
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether the Service leads to the pods of its namespace that have these labels."""
-        return (
-            self.type != "ExternalName" and bool(self._selector) and self._selector.items() <= labels.items()
-        )
+        return self.type != "ExternalName" and bool(self.selector) and self.selector.items() <= labels.items()
 
     def place_of(self, port: Part) -> Place:
         """Return where an entry of ``ports`` is published; the number is 0 if it is not."""

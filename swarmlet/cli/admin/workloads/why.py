@@ -57,7 +57,10 @@ def about_network(network: NetworkView) -> Iterator[str]:
         other = reach.workload + ("" if reach.names == (reach.workload,) else f" as {', '.join(reach.names)}")
         ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
         place = reach.external or ports
-        yield f"it does not reach {other}: {reach.why}" if reach.why else f"it reaches {other} at {place}"
+        if reach.why and not reach.ports:
+            yield f"it does not reach {other}: {reach.why}"
+        else:
+            yield f"it reaches {other} at {place}" + (f" alone: {reach.why}" if reach.why else "")
     if network.reaches:
         yield "it finds no other names, and other ports refuse it; other applications share names as  /NAME"
     yield from network.problems

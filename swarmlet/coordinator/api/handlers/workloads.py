@@ -49,7 +49,12 @@ async def listing(call: Call[None]) -> Listing[WorkloadRecord]:
 
 async def get(call: Call[None]) -> WorkloadView:
     """``GET /v1/workloads/{ref}``."""
-    return await status.get(call.context, call.ref, call.query.goal())
+    view = await status.get(call.context, call.ref, call.query.goal())
+    if not view.spec.pod or view.state in FINISHED:
+        return view
+    from swarmlet.coordinator.kube.empty_services import with_empty_services  # noqa: PLC0415 - only for pods
+
+    return await with_empty_services(call.context, view)
 
 
 async def logs(call: Call[None]) -> AsyncGenerator[bytes, None]:

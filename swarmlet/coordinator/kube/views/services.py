@@ -1,4 +1,4 @@
-"""Shows a Service with its address, its chosen ports, and whether those are open. Pure."""
+"""Shows a Service with its address, its chosen ports, and whether those lead to pods. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,13 @@ from swarmlet.manifests.kubernetes.object_reader import Part, part_of
 from swarmlet.manifests.kubernetes.services import Service
 
 
-def service_view(key: Key, record: Record, host: str, why_closed: Callable[[Service], str]) -> Object:
+def service_view(
+    key: Key,
+    record: Record,
+    host: str,
+    why_closed: Callable[[Service], str],
+    why_unanswered: Callable[[Service], str],
+) -> Object:
     """Return a Service; ``host`` is the address at which the cluster publishes ports."""
     spec = {"type": "ClusterIP", **mapping(record.manifest, "spec")}
     service = Service(key, part_of(mapping(record.manifest, "spec")))
@@ -25,10 +31,13 @@ def service_view(key: Key, record: Record, host: str, why_closed: Callable[[Serv
         address = chosen if service.is_headless else cluster_ip(key.name, key.namespace, chosen)
         spec |= {"clusterIP": address, "clusterIPs": [address]}
     status: Object = {"loadBalancer": {}}
-    if why := why_closed(service):
-        closed = condition("PortsOpen", record.created_ms, "PortClosed", why, holds=False)
-        status |= {"message": why, "conditions": [closed]}
-    elif host and service.type == "LoadBalancer":
+    closed = why_closed(service)
+    faults = ("PortsOpen", "PortClosed", closed), ("PodsAnswer", "NoEndpoints", why_unanswered(service))
+    if conditions := [
+        condition(name, record.created_ms, *why, holds=False) for name, *why in faults if why[1]
+    ]:
+        status |= {"message": "; ".join(entry["message"] for entry in conditions), "conditions": conditions}
+    if host and service.type == "LoadBalancer" and not closed:
         status["loadBalancer"] = load_balancer([host])
     return stored_view(key, record) | {"spec": spec, "status": status}
 

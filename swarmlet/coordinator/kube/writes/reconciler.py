@@ -17,7 +17,14 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.deployments.stored_specs import older_coordinator
-from swarmlet.coordinator.kube.conversion import SCALED, affected, converted, digest_of, with_partners
+from swarmlet.coordinator.kube.conversion import (
+    SCALED,
+    affected,
+    converted,
+    digest_of,
+    services_of,
+    with_partners,
+)
 from swarmlet.coordinator.kube.protocol.status import Object, StatusError, sentence_of
 from swarmlet.coordinator.kube.records import Record, RecordState, state_of
 from swarmlet.coordinator.kube.views.values import template_in
@@ -162,12 +169,25 @@ class Reconciler:
             known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
         news = (item for item in result.warnings if item not in known and not item.text.endswith(NO_PODS))
         staging.warnings += map(str, (*result.waits, *news))
+        if key in self._options.edited and key.kind in WORKLOAD_KINDS:
+            staging.warnings += await asyncio.to_thread(self._news_of_services)
         if key.kind == "Secret":
             await self._set_secrets(result, before)
         staging.records[key] = self._records[key]
         await self._reconcile(is_changed=is_changed)
         if key in self._members:
             await self._scale_or_restart(before)
+
+    def _news_of_services(self) -> list[str]:
+        """Return the warnings that Services get by the subject's pods, which kubectl may send after them."""
+        keys = services_of(self._subject, self._records)
+        before, after = (converted(records, keys, self._options) for records in (self._before, self._records))
+        return [
+            f"{key}: {remark}"
+            for key in keys
+            for remark in after[key].warnings
+            if remark not in before[key].warnings and not remark.text.endswith(NO_PODS)
+        ]
 
     async def remove(self) -> None:
         """Stage the removal of an object's record; workloads that need the object run on, and say so."""

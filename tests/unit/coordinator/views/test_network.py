@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.cli.admin.workloads.why import about_network
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.views.network import network_view
 from swarmlet.link.network_messages import NetworkReport
+from swarmlet.model.network_spec import Service, ServicePort
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import NetworkView, ReachView
@@ -84,6 +86,23 @@ def test_a_service_shows_its_own_ports_or_where_its_pods_listen_instead(target, 
         ReachView("api.shop", ("api.shop",), ports, why),
     )
     assert view(named, "shop-backend").reached_by == {"ops": ("api.shop",), "shop": ("api",)}
+
+
+@pytest.mark.parametrize(
+    ("listening", "sentence", "is_problem"),
+    [
+        ((8080, 8443), "it reaches api at ports 80, 443", False),
+        ((8080,), "it reaches api at port 80 alone: it listens at port 8080, not at 8443", True),
+        ((), "it does not reach api: it listens on no TCP port, or on 127.0.0.1 alone", False),
+    ],
+)
+def test_the_caller_and_the_pod_hear_of_one_wrong_port_among_several(listening, sentence, is_problem) -> None:
+    named, api = Named(), Service("api", (ServicePort(80, 8080), ServicePort(443, 8443)))
+    named.run(pod("shop/web"), "a")
+    named.run(pod("shop/api", api), "b", ports=listening)
+    assert sentence in about_network(view(named))
+    problem = "its Service api refuses connections so far: it listens at port 8080, not at 8443"
+    assert view(named, "shop-api").problems == (problem,) * is_problem
 
 
 @pytest.mark.parametrize("person", [ANA, VIEWER], ids=["operator", "viewer"])

@@ -14,6 +14,7 @@ from tests.unit.coordinator.kube.writes.test_handlers import (
     _no_pause,  # noqa: F401 - a fixture
     join_engine,
     kube_api,
+    of_container,
     thing,
     workload,
 )
@@ -81,3 +82,47 @@ async def test_a_new_pod_finds_the_ports_of_services_that_are_older_than_service
         assert kube.spec("caller").command == ("ask", "front:80")
         assert kube.spec().pod.services[0].ports == (ServicePort(80, 8080),)
         assert for_node(kube.spec()) == for_node(before)
+
+
+def listening(number: int, name: str = "http") -> dict[str, Any]:
+    return workload(pod=IN_CONTAINER, ports=[{"name": name, "containerPort": number}])
+
+
+def leading(label: str, target: int | str, name: str = "web") -> dict[str, Any]:
+    spec = {"selector": {"app": label}, "ports": [{"port": 80, "targetPort": target}]}
+    return thing("Service", name, spec=spec)
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["service first", "pods first"])
+@pytest.mark.parametrize(
+    ("front", "words"),
+    [
+        (leading("web", "http"), ""),
+        (leading("other", 8080, "other"), ""),
+        (leading("wbe", 8080), "the pods of Deployment web lack app=wbe"),
+        (leading("web", "htp"), "Deployment web has no port of this name"),
+        (leading("web", 8081), "Deployment web declares port 8080, not 8081"),
+    ],
+)
+async def test_the_later_of_a_service_and_its_pods_says_once_that_they_do_not_fit(
+    tmp_path, order: int, front: dict[str, Any], words: str
+) -> None:
+    async with kube_api(tmp_path) as kube:
+        first, second = [(await kube.create(item)).warnings for item in [front, listening(8080)][::order]]
+        assert (first, bool(second), words in second) == ("", bool(words), True)
+        assert (await kube.ok("PATCH", "Deployment/web", of_container(image="next"))).warnings == ""
+
+
+async def test_a_service_without_pods_says_so_in_its_events_and_in_the_view_of_a_caller(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(leading("db", 5432, "db"), listening(8080))
+        why = "it selects no pod: none has app=db"
+        events = (await kube.ok("GET", "Event")).body["items"]
+        assert [(one["type"], one["message"]) for one in events if one["involvedObject"]["name"] == "db"] == [
+            ("Warning", why)
+        ]
+        async with kube.far.request("GET", "/v1/workloads/web", kube.token) as answer:
+            reaches = (await answer.json())["network"]["reaches"]
+        assert [(one["workload"], one["why"]) for one in reaches] == [("db", why)]
+        await kube.create(workload("db", pod=IN_CONTAINER))
+        assert (await kube.ok("GET", "Service/db")).body["status"] == {"loadBalancer": {}}

@@ -1,0 +1,36 @@
+"""Adds to the view of a pod the Services that select no pod: no workload knows of those."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.kube.mirror import owners_of
+from swarmlet.coordinator.kube.records import records_of
+from swarmlet.coordinator.kube.views.values import mapping
+from swarmlet.manifests.kubernetes.names import namespace_of
+from swarmlet.manifests.kubernetes.object_reader import part_of
+from swarmlet.manifests.kubernetes.service_faults import why_without_pods
+from swarmlet.manifests.kubernetes.services import Service
+from swarmlet.model.views import NetworkView, ReachView, WorkloadView
+
+#: The most Services that a view names.
+_MOST: Final = 100
+
+
+async def with_empty_services(context: Context, view: WorkloadView) -> WorkloadView:
+    """Return the view of a pod with the Services of its namespace that select no pod, and so have no name."""
+    namespace, records = namespace_of(view.spec.app), await records_of(context)
+    services = [
+        Service(key, part_of(mapping(record.manifest, "spec")))
+        for key, record in records.items()
+        if (key.kind, key.namespace) == ("Service", namespace)
+    ]
+    pods = (await owners_of(context)).labels_in(namespace) if services else {}
+    reasons = ((service.key.name, why_without_pods(service, pods)) for service in services)
+    empty = [*islice((ReachView(name, (name,), why=why) for name, why in reasons if why), _MOST)]
+    network = view.network or NetworkView()
+    return replace(view, network=replace(network, reaches=(*network.reaches, *empty))) if empty else view
