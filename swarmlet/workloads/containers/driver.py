@@ -279,6 +279,8 @@ class ContainerDriver:
             raise NotYetError(
                 error(Code.ENGINE_REFUSED, detail=f"it has the network of {other}, which does not run now")
             )
+        if spec.sidecar_of and self._engine.podman:  # Docker shares the host name by itself
+            body["HostConfig"]["UTSMode"] = f"container:{container_id}"
         return request.in_network_of(body, container_id)
 
     async def _image(self, assignment: Assignment) -> Image:

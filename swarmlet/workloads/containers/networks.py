@@ -103,7 +103,9 @@ class ApplicationNetworks:
 
     def endpoint(self, app: str, address: str | None, aliases: Sequence[str] = ()) -> dict[str, Any]:
         """Return the ``NetworkingConfig`` of a container in the network of an application."""
-        fixed = {"IPAMConfig": {"IPv4Address": address}} if address else {}
+        fixed: dict[str, Any] = {"IPAMConfig": {"IPv4Address": address}} if address else {}
+        if address and self._engine.podman:  # it announces no new MAC, and neighbours keep the old for 30 s
+            fixed["MacAddress"] = "02:42:" + bytes(map(int, address.split("."))).hex(":")
         return {"EndpointsConfig": {self.name_of(app): {"Aliases": list(aliases), **fixed}}}
 
     async def container_of(self, app: str, name: str, replica: int | None = None) -> str | None:
