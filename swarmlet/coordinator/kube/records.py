@@ -43,6 +43,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             deployed by other means.
         waits: Why the manifest is not deployed yet, as sentences.
         templates: Its pod templates, by the versions of its first workload; the last few.
+        undone: The last versions of that workload that ``rollout undo`` took back before they were through.
         deployed: A digest of the requests that the manifest stood for when it was deployed last.
         is_from_deploy: Whether ``stratoswarm deploy`` stored it, whose ``--prune`` then removes it.
         together: What ``--together`` or ``--spread`` of that command chose.
@@ -59,6 +60,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     fingerprints: dict[str, str] = msgspec.field(default_factory=dict, name="marks")
     waits: tuple[str, ...] = ()
     templates: dict[int, dict[str, Any]] = {}
+    undone: tuple[int, ...] = ()
     deployed: str = ""
     is_from_deploy: bool = False
     together: bool | None = None

@@ -19,7 +19,7 @@ from swarmlet.coordinator.kube.views.values import mapping, new_object, uid_of, 
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED, Key
 
 #: The most earlier versions that are shown.
-_MOST: Final = 10
+MOST_REVISIONS: Final = 10
 _CAUSE: Final = "kubernetes.io/change-cause"
 
 
@@ -31,7 +31,10 @@ def revision_views(owner: Owner) -> Iterator[Object]:
     applied, newest = owner.record.templates if owner.record else {}, row.rollout.newest
     used = {owner.version, *(pod.version for pod in pods)}
     templates: list[Object] = []
-    for version in sorted(used.union(range(max(1, newest - _MOST), newest + 1)), reverse=True):
+    # kubectl goes back to the highest number below, which has to be the version that ran before.
+    undone = {version for version in owner.record.undone if version < owner.version} if owner.record else ()
+    recent = set(range(max(1, newest - MOST_REVISIONS), newest + 1)).difference(undone)
+    for version in sorted(used | recent, reverse=True):
         is_known = version in applied or owner.cluster.version(row.workload_id, version).version == version
         if is_known and (version in used or owner.template(version) not in templates):
             templates.append(owner.template(version))

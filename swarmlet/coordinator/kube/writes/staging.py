@@ -17,6 +17,7 @@ from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.workloads import scaling, submissions
 from swarmlet.coordinator.kube.records import Record, fingerprint_of, sealed
+from swarmlet.coordinator.kube.views.revisions import MOST_REVISIONS
 from swarmlet.coordinator.kube.views.values import template_in
 from swarmlet.coordinator.kube.writes.authors import check_configs, with_authors
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
@@ -234,7 +235,11 @@ class Staging:
             return record
         version = 1 if first is None else self.version_of(first) or first.version
         templates = (record.templates if first else {}) | {version: template_in(record.manifest)}
-        return replace(record, templates=dict(sorted(templates.items())[-_TEMPLATES:]))
+        undone = set(record.undone if first else ())
+        if first is not None and first.workload_id in self._reverted:
+            undone.update(range(version + 1, first.rollout.newest + 1))
+        kept = dict(sorted(templates.items())[-_TEMPLATES:])
+        return replace(record, templates=kept, undone=tuple(sorted(undone - {version})[-MOST_REVISIONS:]))
 
     def fingerprints(
         self, app: str, names: Collection[str], rows: Iterable[WorkloadRecord]

@@ -382,6 +382,21 @@ async def test_an_undo_of_an_unfinished_update_is_a_revert_and_repeats_no_warnin
         assert shown["spec"]["template"]["spec"]["schedulerName"] == "a"  # the manifest still counts
 
 
+async def test_a_second_undo_finds_the_version_that_ran_and_not_the_one_that_was_undone(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(first := workload())
+        undo = [{"op": "replace", "path": "/spec/template", "value": first["spec"]["template"]}]
+        for bad in (2, 3, 4, 5, 6, 7):
+            await kube.ok("PATCH", "Deployment/web", of_container(args=["exit", str(bad)]))
+            sets = (await kube.ok("GET", "ReplicaSet")).body["items"]
+            words = {
+                one["metadata"]["name"]: one["spec"]["template"]["spec"]["containers"][0]["args"]
+                for one in sets
+            }
+            assert words == {"web-v1": ["sleep", "9"], f"web-v{bad}": ["exit", str(bad)]}
+            await kube.ok("PATCH", "Deployment/web", undo)
+
+
 RICH = {
     "kind": "container", "name": "web", "mode": "service", "image": "nginx:1", "replicas": 2, "priority": 7,
     "env": {"KEPT": CANARY, "GONE": "x"}, "stop_signal": "QUIT", "scratch": ["/run"], "secrets": ["key"],
