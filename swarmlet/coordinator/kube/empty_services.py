@@ -30,7 +30,13 @@ async def with_empty_services(context: Context, view: WorkloadView) -> WorkloadV
         if (key.kind, key.namespace) == ("Service", namespace)
     ]
     pods = (await owners_of(context)).labels_in(namespace) if services else {}
-    reasons = ((service.key.name, why_without_pods(service, pods)) for service in services)
-    empty = [*islice((ReachView(name, (name,), why=why) for name, why in reasons if why), _MOST)]
     network = view.network or NetworkView()
+    taken = {view.spec.own_name, *(name for reach in network.reaches for name in reach.names)}
+    reasons = ((_name_of(service, taken), why_without_pods(service, pods)) for service in services)
+    empty = [*islice((ReachView(name, (name,), why=why) for name, why in reasons if why), _MOST)]
     return replace(view, network=replace(network, reaches=(*network.reaches, *empty))) if empty else view
+
+
+def _name_of(service: Service, taken: set[str]) -> str:
+    """Return the short name of a Service, or its full one if a workload has the short one."""
+    return service.names[-1 if service.key.name in taken else 0]

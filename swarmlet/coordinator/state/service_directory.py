@@ -223,7 +223,9 @@ class ServiceDirectory:
                 )
                 if not is_usual:
                     missed[target.service, name] = Missed(row, name, holder.row)
-        needed = [one for one in _named(holders) if any(needs(row, one) for row in members)]
+        # An external name that leads nowhere concerns its own namespace alone.
+        named = (one for one in _named(holders) if one.row.spec.app == app or not one.leads_inward)
+        needed = [one for one in named if any(needs(row, one) for row in members)]
         own = sum(target.row.spec.app == app for target in needed)
         needed.sort(key=lambda target: target.row.spec.app != app)
         room = max(own, MOST_TARGETS)
@@ -292,7 +294,8 @@ def _named(holders: Mapping[str, Target]) -> Iterator[Target]:
     """Yield each target with the names that it has got; an address that two have stays with the first."""
     names, targets = defaultdict[str, list[str]](list), dict[str, Target]()
     for name, holder in holders.items():
-        target = (holder, *_chain(holder, holders))[-1]
+        end = (holder, *_chain(holder, holders))[-1]
+        target = holder if end.leads_inward else end
         names[target.service].append(name)
         targets.setdefault(target.service, target)
     addresses: dict[str, str] = {}

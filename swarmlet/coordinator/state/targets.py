@@ -52,6 +52,11 @@ class Target(NamedTuple):
         return self.backends[0].row
 
     @property
+    def leads_inward(self) -> bool:
+        """Whether it is an external name for a Service of the cluster, and so none for a host."""
+        return self.external.endswith((".svc", ".svc.cluster.local"))
+
+    @property
     def workload_ids(self) -> tuple[str, ...]:
         """The workloads that get its connections; an external name only belongs to its workload."""
         return () if self.external else tuple(backend.row.workload_id for backend in self.backends)

@@ -33,7 +33,6 @@ _MOST: Final = 100
 _BORDER: Final = "a limited person may enter one of the two, and does not see the other"
 _NOT_READY: Final = "no replica is ready"
 _LISTENS: Final = "it listens at port"
-_IN_CLUSTER: Final = (".svc", ".svc.cluster.local")
 _SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 
 
@@ -97,7 +96,7 @@ def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
 def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
     """Return the ports at which a target answers, and why it does not at all, or at some of a Service."""
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
-    if target.external.endswith(_IN_CLUSTER):
+    if target.leads_inward:
         why = f"it leads to {target.external}, and from there to no pod, or in a loop"
         return view(why=why, external=target.external)
     if target.external:

@@ -167,3 +167,5 @@ def test_external_names_in_a_loop_lead_to_no_pod_and_one_may_name_a_host_like_it
         "nas": ((), "nas"),
     }
     assert "disk" in targets["nas"].names
+    other = pod("shop/web")
+    assert [*found(ServiceDirectory([caller, other]), other)] == ["nas.ops"]
