@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -130,6 +131,26 @@ def test_a_bad_update_leaves_the_good_pod_serving(cluster: Home) -> None:
     assert cluster.kubectl.run("rollout", "status", "-n", "shop", "deployment/api").returncode == 1
     assert answers(cluster, "web", "api") == {"api-0 right"}
     cluster.kubectl("rollout", "undo", "-n", "shop", "deployment/api")
+
+
+def test_a_pod_of_two_containers_answers_all_requests_through_two_updates(cluster: Home) -> None:
+    pair = pods(cluster, "Deployment", "pair", "trap exit TERM; sleep 999 & wait", **on("right"))
+    pair["spec"]["minReadySeconds"] = 0
+    containers = pair["spec"]["template"]["spec"]["containers"]
+    containers += pods(cluster, "Deployment", "side")["spec"]["template"]["spec"]["containers"]
+    containers[1]["name"] = "side"
+    apply(cluster, "shop", service("pair"), pair)
+    until_answer(cluster, "web", "pair", "pair-0 right")
+    ask = "until [ -e /tmp/end ]; do timeout 5 wget -qO- pair || echo failed; sleep .05; done >/tmp/got 2>&1"
+    with ThreadPoolExecutor(1) as thread:
+        asking = thread.submit(inside, cluster, "web", ask)
+        for version in (2, 3):  # the second one has the address of the first pod again
+            cluster.kubectl("set", "env", "-n", "shop", "deployment/pair", f"VERSION={version}")
+            cluster.kubectl("rollout", "status", "-n", "shop", "deployment/pair")
+        inside(cluster, "web", "touch /tmp/end")
+        asking.result()
+    assert set(inside(cluster, "web", "cat /tmp/got").splitlines()) == {"pair-0 right", "pair-1 right"}
+    cluster.kubectl("delete", "-n", "shop", "--wait=false", "deployment/pair", "service/pair")
 
 
 def test_namespaces_reach_each_other_and_no_other_application(cluster: Home) -> None:

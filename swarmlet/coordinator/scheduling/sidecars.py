@@ -17,7 +17,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import Sidecar
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import EXCHANGING, Rollout
+from swarmlet.model.rollout import EXCHANGING, Phase, Rollout
 
 
 def main_of(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadRecord | None:
@@ -72,9 +72,14 @@ def why_waiting(cluster: ClusterState, workload: WorkloadRecord, replica: int) -
 
 
 def follows_update(cluster: ClusterState, workload: WorkloadRecord) -> bool:
-    """Return whether the main workload of a sidecar exchanges its replicas, and the sidecar's with them."""
+    """Return whether the main workload of a sidecar exchanges its replicas, and the sidecar's with them.
+
+    An update that has paused beside its old copies leaves those their sidecars, until a later one comes.
+    """
     main = main_of(cluster, workload)
-    return main is not None and main.rollout.phase in EXCHANGING
+    if main is None or main.rollout.phase is not Phase.PAUSED:
+        return main is not None and main.rollout.phase in EXCHANGING
+    return len(main.numbers) > main.wanted and 0 < workload.rollout.deployed_ms <= main.rollout.since_ms
 
 
 def latest_sidecars(cluster: ClusterState, workload: WorkloadRecord) -> dict[int, Sidecar]:

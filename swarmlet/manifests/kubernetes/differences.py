@@ -12,6 +12,8 @@ from swarmlet.manifests.kubernetes.objects import Pod
 NO_PARTITION: Final = (
     "is left out: a change replaces all pods, from 0 upwards; try it in a second StatefulSet"
 )
+#: The beginning of the warning that each change of a pod repeats, since each costs requests.
+OLD_POD_FIRST: Final = "an update ends each old pod before its new one starts"
 
 
 def warn_of_differences(pod: Pod) -> None:

@@ -10,6 +10,7 @@ import msgspec
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container, set_dropped_capabilities
+from swarmlet.manifests.kubernetes.differences import OLD_POD_FIRST
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
 from swarmlet.manifests.kubernetes.ingress_domains import set_domains
 from swarmlet.manifests.kubernetes.object_reader import Part
@@ -20,6 +21,8 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import LABEL_KEY, few, is_node_name
 from swarmlet.model.network_spec import MOST_SERVICES
 from swarmlet.model.spec import MOST_SPREAD_LABELS
+from swarmlet.model.update_policy import Order
+from swarmlet.model.workload import WorkloadSpec
 
 #: The labels and fields of nodes that are facts of the node here.
 _NODE_KEYS: Final = {"kubernetes.io/arch": "arch", "kubernetes.io/hostname": "name", "metadata.name": "name"}
@@ -53,6 +56,7 @@ def drafts_of(pod: Pod, sources: Sources) -> list[Draft]:
     _set_ports(main)
     set_domains(main)
     _set_sidecars(main, sidecars)
+    _set_order(main, drafts)
     for draft in drafts:
         _set_update(draft)
     return drafts
@@ -124,12 +128,52 @@ def _set_update(draft: Draft) -> None:
         draft.put("update.max_unavailable", min(count or int(_stops_first(draft)), _ALL), most)
 
 
+def _set_order(main: Draft, drafts: list[Draft]) -> None:
+    """Let a new pod with sidecars start before the old one ends; warn where running together prevents that."""
+    strategy = main.pod.controller.at("strategy")
+    is_rolling = main.pod.key.kind == "Deployment" and strategy.at("type").text() != "Recreate"
+    if not (is_rolling and "together" in main.fields):
+        return
+    present = main.sources.namespace.options.deployed.present.get(main.identity)
+    if not (drafts[1:] or (present and present.update.order is Order.START_FIRST)):
+        is_chosen = bool(strategy.at("rollingUpdate", "maxUnavailable"))
+        if main.sources.namespace.has_addresses and not (is_chosen or _stops_first(main)):
+            strategy.warn(f"{OLD_POD_FIRST}, since it runs together:  maxUnavailable: 0  changes that")
+    elif reason := _why_one_copy(drafts, present):
+        strategy.warn(f"{OLD_POD_FIRST}, since {reason}")
+    else:
+        main.put("update.order", "start-first", strategy)
+
+
+def _why_one_copy(drafts: list[Draft], present: WorkloadSpec | None) -> str:
+    """Return why a pod that runs together may have no second copy; ``present`` is its deployed workload."""
+    pod, namespace = drafts[0].pod, drafts[0].sources.namespace
+    if not namespace.has_addresses:
+        return "the coordinator or an agent is older than 0.3.0"
+    if any("volumes" in draft.fields for draft in drafts):
+        return "both would use one volume"
+    if any(map(_holds_of_node, drafts)):
+        return "both would use one port or device of their node"
+    if any(service.has_udp and service.selects(pod) for service in namespace.services):
+        return "callers by UDP keep its address"
+    # ``32b09f17`` kept the volumes that its images declare, which a copy with another number would lack.
+    if present and present.together and present.update.order is Order.AUTO:
+        return "it was deployed so: delete it, and create it anew"
+    return ""
+
+
+def _holds_of_node(draft: Draft) -> bool:
+    """Return whether a container has a port, a device or the network of its node."""
+    has_host_port = any("host" in port for port in draft.fields.get("ports", ()))
+    return has_host_port or bool({"devices", "network"} & draft.fields.keys())
+
+
 def _stops_first(draft: Draft) -> bool:
     """Return whether the old copy of a replica has something that the new one needs."""
-    has_host_port = any("host" in port for port in draft.fields.get("ports", ()))
-    needs = {"volumes", "devices", "network"} & draft.fields.keys()
+    if draft.pod.containers[1:]:
+        return draft.fields["update"].get("order") != "start-first"
     is_bound = draft.pod.key.kind == "DaemonSet" or _keeps_numbers(draft)
-    return bool(needs or has_host_port or draft.pod.containers[1:] or is_bound)
+    return "volumes" in draft.fields or _holds_of_node(draft) or is_bound
 
 
 def _keeps_numbers(draft: Draft) -> bool:

@@ -37,7 +37,7 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
 from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
-from swarmlet.manifests.kubernetes.differences import NO_PARTITION
+from swarmlet.manifests.kubernetes.differences import NO_PARTITION, OLD_POD_FIRST
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import NO_PODS
@@ -167,6 +167,8 @@ class Reconciler:
             unchanged = self._options._replace(renewed=(), edited=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
             known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
+            if key in self._options.edited:
+                known = tuple(remark for remark in known if not remark.text.startswith(OLD_POD_FIRST))
         news = (item for item in result.warnings if item not in known and not item.text.endswith(NO_PODS))
         staging.warnings += map(str, (*result.waits, *news))
         if key in self._options.edited and key.kind in WORKLOAD_KINDS:

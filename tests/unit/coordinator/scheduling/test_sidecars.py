@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.deployments.applications import in_application
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
+from swarmlet.coordinator.scheduling.sidecars import follows_update
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import SwarmletError
@@ -75,6 +76,16 @@ def test_a_sidecar_starts_beside_a_new_copy_while_other_replicas_are_old() -> No
     made.put_assignment(assignment("web", 0, version=2, state_since_ms=1000))
     made.put_assignment(assignment("side", 0, stop=True, state=AssignmentState.STOPPED))
     assert settle(made) == {"web": [0, 1], "side": [0, 1]}
+
+
+@pytest.mark.parametrize(("deployed_ms", "waits"), [(100, True), (900, False)])
+def test_an_update_that_paused_beside_its_old_copies_leaves_them_their_sidecars(deployed_ms, waits) -> None:
+    paused = replace(WEB, rollout=Rollout(phase=Phase.PAUSED, count=2, numbers="0-2", since_ms=500))
+    side = replace(SIDE, rollout=Rollout(count=2, numbers="0-2"))
+    made = running(paused, side)
+    rolling = replace(side.rollout, phase=Phase.ROLLING, newest=2, good=1, deployed_ms=deployed_ms)
+    made.put_workload(replace(side, version=2, rollout=rolling))
+    assert follows_update(made, made.workloads["side"]) is waits
 
 
 def test_a_pod_goes_to_no_agent_without_sidecars() -> None:

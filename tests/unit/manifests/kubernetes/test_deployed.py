@@ -7,6 +7,7 @@ from unittest.mock import ANY
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import key_of
 from swarmlet.manifests.validation import workload_spec
@@ -129,3 +130,43 @@ def test_a_namespace_keeps_its_service_addresses_when_an_old_agent_joins() -> No
     objects = workload("db", kind="StatefulSet"), MOVED
     new = spec_of(*objects)
     assert spec_of(*objects, deployed=Deployed([new], versions=["0.2.0"])) == new
+
+
+SIDECAR = "}, {name: b, image: b"
+ROLLING = "strategy: {rollingUpdate: {maxUnavailable: 25%}}"
+
+
+@pytest.mark.parametrize(
+    ("objects", "options", "reason"),
+    [
+        ([workload(container=SIDECAR)], {}, ""),
+        ([workload(container=SIDECAR, spec=ROLLING)], {}, ""),
+        ([workload(container=SIDECAR)], {"deployed": EARLIER}, "older than 0.3.0"),
+        ([workload(container=f"{SIDECAR}, ports: [{{containerPort: 1, hostPort: 2000}}]")], {}, "one port"),
+        ([workload(container=SIDECAR), service("web", "{port: 53, protocol: UDP}")], {}, "by UDP"),
+        (
+            [
+                workload(
+                    container=f"{SIDECAR}, volumeMounts: [{{name: v, mountPath: /v}}]",
+                    pod="volumes: [{name: v, ephemeral: {}}]",
+                    spec=ROLLING,
+                )
+            ],
+            {},
+            "one volume",
+        ),
+        ([workload(), service("web", spec="clusterIP: None")], {}, "it runs together"),
+        ([workload(spec=ROLLING), service("web", spec="clusterIP: None")], {}, ""),
+    ],
+)
+def test_a_new_pod_starts_before_the_old_one_ends_or_a_warning_says_why_not(objects, options, reason) -> None:
+    warned = [remark.text for remark in converted(*objects, **options).warnings if "old pod" in remark.text]
+    assert starts_first(spec_of(*objects, **options)) is not bool(reason)
+    assert [reason in text for text in warned] == [True] * bool(reason)
+
+
+def test_a_pod_with_sidecars_keeps_the_order_of_updates_with_which_it_was_deployed() -> None:
+    pod = workload(container=SIDECAR)
+    for first, is_first in ((spec_of(pod, deployed=EARLIER), False), (spec_of(pod), True)):
+        assert starts_first(spec_of(pod, deployed=Deployed([first]), edited=[key_of(pod)])) is is_first
+    assert starts_first(spec_of(workload(), deployed=Deployed([spec_of(pod)]))), "also without the sidecar"

@@ -126,3 +126,13 @@ async def test_a_service_without_pods_says_so_in_its_events_and_in_the_view_of_a
         assert [(one["workload"], one["why"]) for one in reaches] == [("db", why)]
         await kube.create(workload("db", pod=IN_CONTAINER))
         assert (await kube.ok("GET", "Service/db")).body["status"] == {"loadBalancer": {}}
+
+
+async def test_each_change_of_a_pod_that_has_to_end_first_says_so_and_scaling_does_not(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        headless = thing("Service", "web", spec={"selector": {"app": "web"}, "clusterIP": "None"})
+        await kube.create(listening(8080), headless)
+        for image in ("two", "three"):
+            changed = await kube.ok("PATCH", "Deployment/web", of_container(image=image))
+            assert "an update ends each old pod before its new one starts" in changed.warnings
+        assert "old pod" not in (await kube.ok("PATCH", "Deployment/web", {"spec": {"replicas": 2}})).warnings
