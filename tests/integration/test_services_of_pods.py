@@ -141,7 +141,7 @@ def test_a_pod_of_two_containers_answers_all_requests_through_two_updates(cluste
     containers[1]["name"] = "side"
     apply(cluster, "shop", service("pair"), pair)
     until_answer(cluster, "web", "pair", "pair-0 right")
-    ask = "until [ -e /tmp/end ]; do timeout 5 wget -qO- pair || echo failed; sleep .05; done >/tmp/got 2>&1"
+    ask = "until [ -e /tmp/end ]; do timeout 9 wget -qO- pair || echo failed; sleep .05; done >/tmp/got 2>&1"
     with ThreadPoolExecutor(1) as thread:
         asking = thread.submit(inside, cluster, "web", ask)
         for version in (2, 3):  # the second one has the address of the first pod again

@@ -96,11 +96,9 @@ def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
 def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
     """Return the ports at which a target answers, and why it does not at all, or at some of a Service."""
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
-    if target.leads_inward:
-        why = f"it leads to {target.external}, and from there to no pod, or in a loop"
-        return view(why=why, external=target.external)
     if target.external:
-        return view(external=target.external)
+        why = f"it leads to {target.external}, and from there to no pod, or in a loop"
+        return view(why=why if target.leads_inward else "", external=target.external)
     whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()
     for backend in target.backends:
         for record in network.replicas_of(backend):
@@ -134,7 +132,7 @@ def why_refused(cluster: ClusterState, network: NetworkState, target: Target) ->
 
 
 def _misled(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
-    """Yield the Services of a pod that lead past its ports; one that listens nowhere may still be starting."""
+    """Yield the Services of a pod that lead past its ports; a pod without ports may still be starting."""
     for target in network.directory.services_of(row) if serves(row) else ():
         why = why_refused(cluster, network, target) if _is_visible(cluster, target) else ""
         if why.startswith(_LISTENS):

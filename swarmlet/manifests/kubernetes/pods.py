@@ -129,7 +129,7 @@ def _set_update(draft: Draft) -> None:
 
 
 def _set_order(main: Draft, drafts: list[Draft]) -> None:
-    """Let a new pod with sidecars start before the old one ends; warn where running together prevents that."""
+    """Let a new pod with sidecars start before the old one ends; warn if a pod that runs together cannot."""
     strategy = main.pod.controller.at("strategy")
     is_rolling = main.pod.key.kind == "Deployment" and strategy.at("type").text() != "Recreate"
     if not (is_rolling and "together" in main.fields):
@@ -171,7 +171,7 @@ def _holds_of_node(draft: Draft) -> bool:
 def _stops_first(draft: Draft) -> bool:
     """Return whether the old copy of a replica has something that the new one needs."""
     if draft.pod.containers[1:]:
-        return draft.fields["update"].get("order") != "start-first"
+        return bool(draft.fields["update"].get("order") != "start-first")
     is_bound = draft.pod.key.kind == "DaemonSet" or _keeps_numbers(draft)
     return "volumes" in draft.fields or _holds_of_node(draft) or is_bound
 
