@@ -28,6 +28,8 @@ SPOT_S: Final = 2.0
 STEADY_S: Final = 15.0
 #: Most seconds between two requests to a service that does not tell the facts.
 MOST_PAUSE_S: Final = 300.0
+#: Seconds before each repeat of a request that exceeded the service's rate; Azure answers five a second.
+BUSY_S: Final = (1.0, 2.0)
 _MOST_BYTES: Final = 256 * 1024
 _GARBAGE: Final = "answers in an unknown form"
 
@@ -44,6 +46,7 @@ class MetadataService:
         self._address = parse_address(address, 80)
         self._facts: Answers = {}
         self._token: dict[str, str] | None = None
+        self._warm_up_s = self._provider.warm_up_s
         self.cloud = Cloud(provider)
 
     async def follow(self, on_changed: Callable[[Cloud], None]) -> None:
@@ -66,7 +69,8 @@ class MetadataService:
         """Ask for the facts, or once they are known for a notice; a failure to get one changes nothing."""
         try:
             if self._facts:
-                answers = await self._read(self._provider.notices)
+                answers = await self._read(self._provider.notices, self._warm_up_s)
+                self._warm_up_s = 0
                 self.cloud = replace(self.cloud, notice=self._provider.notice({**self._facts, **answers}))
             else:
                 answers = await self._read(self._provider.facts)
@@ -80,11 +84,11 @@ class MetadataService:
                 self.cloud = replace(self.cloud, trouble=why)
         return self.cloud
 
-    async def _read(self, paths: Mapping[str, str]) -> Answers:
+    async def _read(self, paths: Mapping[str, str], extra_s: float = 0) -> Answers:
         if self._token is None:
             self._token = await self._session()
         headers = {**self._provider.headers, **self._token}
-        return {name: await self._request("GET", path, headers) for name, path in paths.items()}
+        return {name: await self._request("GET", path, headers, extra_s) for name, path in paths.items()}
 
     async def _session(self) -> dict[str, str]:
         """Return the header of a new session; without one the service may still answer."""
@@ -94,24 +98,29 @@ class MetadataService:
                 token = await self._request("PUT", self._provider.token, TOKEN_REQUEST)
         return {TOKEN_HEADER: token} if token and token.isascii() and token.isprintable() else {}
 
-    async def _request(self, method: str, path: str, headers: Mapping[str, str]) -> str:
+    async def _request(self, method: str, path: str, headers: Mapping[str, str], extra_s: float = 0) -> str:
         """Return one value; an empty text where the service has none."""
-        head = request_head(method, path, {"Host": self._address.host, **headers})
-        try:
-            async with asyncio.timeout(ANSWER_S):
-                answer = await self._exchange(head)
-        except TimeoutError:
-            raise _NoAnswerError(f"does not answer within {ANSWER_S:g} s") from None
-        except OSError as failure:
-            why = os.strerror(failure.errno) if failure.errno and failure.errno > 0 else "no such address"
-            raise _NoAnswerError(f"cannot be reached: {why.lower()}") from None
-        head, _, body = answer.partition(END_OF_HEAD)
-        status = status_of(head)
+        request = request_head(method, path, {"Host": str(self._address).removesuffix(":80"), **headers})
+        for pause_s in (0, *BUSY_S):
+            await asyncio.sleep(pause_s)
+            head, _, body = (await self._answer(request, ANSWER_S + extra_s)).partition(END_OF_HEAD)
+            if (status := status_of(head)) != HTTPStatus.TOO_MANY_REQUESTS:
+                break
         if status == HTTPStatus.UNAUTHORIZED and self._provider.token:
             raise _NoAnswerError("gives no session token; a container on a bridge needs a hop limit of 2")
         if status not in {HTTPStatus.OK, HTTPStatus.NOT_FOUND}:
             raise _NoAnswerError(_GARBAGE if status is None else f"answers with status {status}")
         return body.decode(errors="replace").strip() if status == HTTPStatus.OK else ""
+
+    async def _answer(self, request: bytes, within_s: float) -> bytes:
+        try:
+            async with asyncio.timeout(within_s):
+                return await self._exchange(request)
+        except TimeoutError:
+            raise _NoAnswerError(f"does not answer within {within_s:g} s") from None
+        except OSError as failure:
+            why = os.strerror(failure.errno) if failure.errno and failure.errno > 0 else "no such address"
+            raise _NoAnswerError(f"cannot be reached: {why.lower()}") from None
 
     async def _exchange(self, request: bytes) -> bytes:
         reader, writer = await asyncio.open_connection(self._address.host, self._address.port)

@@ -27,6 +27,7 @@ class Provider(NamedTuple):
         notices: The paths of the values that announce an interruption.
         notice: Returns the announcement from all values, or an empty text.
         token: The path that gives a session token.
+        warm_up_s: Further seconds that the first answer about notices may take.
     """
 
     facts: Mapping[str, str]
@@ -35,6 +36,7 @@ class Provider(NamedTuple):
     notices: Mapping[str, str] = {}
     notice: Callable[[Answers], str] = lambda _answers: ""
     token: str = ""
+    warm_up_s: float = 0
 
 
 def _at(time: str) -> str:
@@ -62,7 +64,9 @@ def _aws_notice(answers: Answers) -> str:
         planned = msgspec.json.decode(answers["action"], type=_InstanceAction)
         verb = {"stop": "stops", "hibernate": "hibernates"}.get(planned.action, "terminates")
         return f"AWS {verb} this spot machine{_at(planned.time)}"
-    return "its Auto Scaling group terminates this machine" if answers["target"] == "Terminated" else ""
+    verbs = {"Terminated": "terminates", "Stopped": "stops", "Hibernated": "hibernates"}
+    verb = verbs.get(answers["target"].removeprefix("Warmed:"), "")
+    return verb and f"its Auto Scaling group {verb} this machine"
 
 
 # ---- Google Cloud
@@ -70,7 +74,8 @@ def _aws_notice(answers: Answers) -> str:
 
 def _gcp(answers: Answers) -> Cloud:
     zone, kind = (answers[name].rpartition("/")[2] for name in ("zone", "type"))
-    return Cloud("gcp", zone.rpartition("-")[0], zone, kind, answers["id"], answers["spot"] == "TRUE")
+    is_spot = answers["spot"] == "TRUE" or answers["model"] == "SPOT"
+    return Cloud("gcp", zone.rpartition("-")[0], zone, kind, answers["id"], is_spot)
 
 
 def _gcp_notice(answers: Answers) -> str:
@@ -145,7 +150,14 @@ PROVIDERS: Final = {
         token="/latest/api/token",  # noqa: S106 - a path
     ),
     "gcp": Provider(
-        _paths(_GCP, id="id", zone="zone", type="machine-type", spot="scheduling/preemptible"),
+        _paths(
+            _GCP,
+            id="id",
+            zone="zone",
+            type="machine-type",
+            spot="scheduling/preemptible",
+            model="scheduling/provisioning-model",
+        ),
         _gcp,
         {"Metadata-Flavor": "Google"},
         _paths(_GCP, preempted="preempted", maintenance="maintenance-event"),
@@ -159,6 +171,7 @@ PROVIDERS: Final = {
         {"Metadata": "true"},
         {"events": "/metadata/scheduledevents?api-version=2020-07-01"},
         _azure_notice,
+        warm_up_s=120,
     ),
     "hetzner": Provider(
         _paths("/hetzner/v1/metadata/{}", id="instance-id", zone="availability-zone"), _hetzner

@@ -4,19 +4,34 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Self
 from urllib.parse import parse_qs, urlsplit
 
+AZURE_RATE = 5
+AZURE_VERSIONS = {"instance": "2021-02-01", "scheduledevents": "2020-07-01"}
+AWS_LONGEST_SESSION_S = 21_600
+
 
 class MetadataStandIn:
-    """One machine's service. ``fault`` is ``hang``, ``garbage``, ``endless``, ``error`` or ``no-token``."""
+    """One machine's service.
+
+    Attributes:
+        fault: ``hang``, ``garbage``, ``endless``, ``error``, ``busy`` or ``no-token``.
+        values: Answers in place of the usual ones, by the end of their path; ``None`` is a missing value.
+        rate_s: The seconds in which Azure answers five requests, and refuses more.
+        warm_up_s: The seconds by which Azure delays its answer about events.
+    """
 
     def __init__(self, provider: str, *, zone: str = "a", spot: bool = False, number: int = 1) -> None:
         self.provider, self.zone, self.spot, self.number = provider, zone, spot, number
         self.has_notice = False
         self.fault = ""
         self.token = "AQAEAFirstToken=="
+        self.values: dict[str, str | None] = {}
+        self.rate_s, self.warm_up_s = 1.0, 0.0
+        self._answered_s: list[float] = []
         self.requests: list[str] = []
         self.closed = threading.Event()
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
@@ -39,11 +54,16 @@ class MetadataStandIn:
 
     def answer(self, method: str, target: str, headers) -> tuple[int, str]:
         parts = urlsplit(target)
+        if headers["Host"] != self.address:
+            return 400, ""
+        if method != ("PUT" if (self.provider, target) == ("aws", "/latest/api/token") else "GET"):
+            return 405, ""
         return getattr(self, f"_{self.provider}")(method, parts.path, parse_qs(parts.query), headers)
 
     def _aws(self, method, path, _query, headers) -> tuple[int, str]:
         if (method, path) == ("PUT", "/latest/api/token"):
-            return (200, self.token) if headers["X-aws-ec2-metadata-token-ttl-seconds"] else (400, "")
+            seconds = int(headers["X-aws-ec2-metadata-token-ttl-seconds"] or 0)
+            return (200, self.token) if 1 <= seconds <= AWS_LONGEST_SESSION_S else (400, "")
         if headers["X-aws-ec2-metadata-token"] != self.token:
             return 401, ""
         values = {
@@ -56,7 +76,7 @@ class MetadataStandIn:
         }
         if self.has_notice and self.spot:
             values["spot/instance-action"] = '{"action": "terminate", "time": "2026-09-18T08:22:00Z"}'
-        return _found(values, path, "/latest/meta-data/")
+        return self._found(values, path, "/latest/meta-data/")
 
     def _gcp(self, _method, path, _query, headers) -> tuple[int, str]:
         if headers["Metadata-Flavor"] != "Google":
@@ -69,13 +89,20 @@ class MetadataStandIn:
             "preempted": str(self.has_notice).upper(),
             "maintenance-event": "NONE",
         }
-        return _found(values, path, "/computeMetadata/v1/instance/")
+        return self._found(values, path, "/computeMetadata/v1/instance/")
 
     def _azure(self, _method, path, query, headers) -> tuple[int, str]:
-        if headers["Metadata"] != "true" or "api-version" not in query:
+        if headers["Metadata"] != "true":
             return 400, '{"error": "Bad request. Required metadata header not specified"}'
+        if query.get("api-version") != [AZURE_VERSIONS.get(path.split("/")[2])]:
+            return 400, '{"error": "Bad request. api-version is invalid"}'
+        now_s = time.monotonic()
+        if sum(now_s - at_s < self.rate_s for at_s in self._answered_s[-AZURE_RATE:]) == AZURE_RATE:
+            return 429, '{"error": "Too many requests"}'
+        self._answered_s.append(now_s)
         name = f"workers_{self.number}"
         if path == "/metadata/scheduledevents":
+            self.closed.wait(self.warm_up_s)
             events = [("Freeze", name), ("Preempt", "workers_999"), *([("Preempt", name)] * self.has_notice)]
             listed = [
                 {"EventId": "C7061BAC", "EventType": kind, "ResourceType": "VirtualMachine",
@@ -94,19 +121,18 @@ class MetadataStandIn:
             "vmSize": "Standard_D2s_v5",
             "priority": "Spot" if self.spot else "",
         }
-        return _found(values, path, "/metadata/instance/compute/")
+        return self._found(values, path, "/metadata/instance/compute/")
 
     def _hetzner(self, _method, path, _query, _headers) -> tuple[int, str]:
         values = {"instance-id": str(42 + self.number), "availability-zone": "hel1-dc2"}
-        return _found(values, path, "/hetzner/v1/metadata/")
+        return self._found(values, path, "/hetzner/v1/metadata/")
 
     def _digitalocean(self, _method, path, _query, _headers) -> tuple[int, str]:
-        return _found({"id": str(2756294 + self.number), "region": "nyc3"}, path, "/metadata/v1/")
+        return self._found({"id": str(2756294 + self.number), "region": "nyc3"}, path, "/metadata/v1/")
 
-
-def _found(values: dict[str, str], path: str, below: str) -> tuple[int, str]:
-    value = values.get(path.removeprefix(below)) if path.startswith(below) else None
-    return (404, "<html><title>404 - Not Found</title></html>") if value is None else (200, value)
+    def _found(self, values: dict[str, str], path: str, below: str) -> tuple[int, str]:
+        value = (values | self.values).get(path.removeprefix(below)) if path.startswith(below) else None
+        return (404, "<html><title>404 - Not Found</title></html>") if value is None else (200, value)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -120,6 +146,7 @@ class _Handler(BaseHTTPRequestHandler):
             "garbage": (200, "<html>\x1b[31mWelcome to the guest network</html>"),
             "endless": (200, "x" * 300_000),
             "error": (503, ""),
+            "busy": (429, ""),
         }.get(stand_in.fault) or stand_in.answer(self.command, self.path, self.headers)
         self.send_response(status)
         self.send_header("Content-Length", str(len(text)))

@@ -38,6 +38,18 @@ NOTICES = {
 }
 
 
+@pytest.fixture(autouse=True)
+def short_pauses(monkeypatch) -> None:
+    monkeypatch.setattr(cloud_metadata, "BUSY_S", (0.05, 0.05))
+
+
+def quick(provider: str, **machine) -> MetadataStandIn:
+    """Return a stand-in whose limit of requests is as much shorter as the pauses."""
+    stand_in = MetadataStandIn(provider, **machine)
+    stand_in.rate_s = 0.05
+    return stand_in
+
+
 def ask(service: MetadataService) -> Cloud:
     answer = asyncio.run(service.ask())
     assert msgspec.json.decode(msgspec.json.encode(answer), type=Cloud) == answer  # a coordinator takes it
@@ -72,15 +84,15 @@ def test_the_firmware_names_the_provider(tmp_path, files, provider) -> None:
 @pytest.mark.parametrize("facts", FACTS, ids=lambda facts: facts.provider)
 def test_each_provider_tells_its_facts(facts: Cloud) -> None:
     assert set(PROVIDERS) == set(cloud.PROVIDERS)
-    with MetadataStandIn(facts.provider, zone="b", spot=True) as stand_in:
+    with quick(facts.provider, zone="b", spot=True) as stand_in:
         assert ask(MetadataService(facts.provider, stand_in.address)) == facts
-    with MetadataStandIn(facts.provider) as stand_in:
+    with quick(facts.provider) as stand_in:
         assert ask(MetadataService(facts.provider, stand_in.address)).interruptible is False
 
 
 @pytest.mark.parametrize("provider", NOTICES)
 def test_a_notice_comes_outlasts_faults_and_is_withdrawn(provider: str) -> None:
-    with MetadataStandIn(provider, spot=True) as stand_in:
+    with quick(provider, spot=True) as stand_in:
         service = MetadataService(provider, stand_in.address)
         facts = ask(service)
         assert ask(service) == facts
@@ -92,6 +104,73 @@ def test_a_notice_comes_outlasts_faults_and_is_withdrawn(provider: str) -> None:
             assert ask(service).notice == NOTICES[provider]
         stand_in.fault, stand_in.has_notice = "", False
         assert ask(service) == facts
+
+
+def test_azure_answers_five_requests_a_second_so_the_sixth_is_repeated(monkeypatch) -> None:
+    with MetadataStandIn("azure", zone="b", spot=True) as stand_in:
+        stand_in.rate_s = float("inf")
+
+        async def pause(seconds: float) -> None:
+            if seconds:
+                stand_in.rate_s = 0
+
+        monkeypatch.setattr(asyncio, "sleep", pause)
+        assert ask(MetadataService("azure", stand_in.address)) == FACTS[2]
+    assert stand_in.requests[5:] == [PROVIDERS["azure"].facts["life"]] * 2
+
+
+def test_only_the_first_answer_about_azures_events_may_take_long(monkeypatch) -> None:
+    with quick("azure", spot=True) as stand_in:
+        service = MetadataService("azure", stand_in.address)
+        ask(service)
+        monkeypatch.setattr(cloud_metadata, "ANSWER_S", 0.01)
+        stand_in.warm_up_s, stand_in.has_notice = 0.1, True
+        assert ask(service).notice == NOTICES["azure"]
+        stand_in.warm_up_s, stand_in.has_notice = 60, False
+        assert ask(service).notice == NOTICES["azure"]
+
+
+GROUP, TARGET = "its Auto Scaling group {} this machine", "autoscaling/target-lifecycle-state"
+
+
+@pytest.mark.parametrize(
+    ("provider", "path", "value", "notice"),
+    [
+        ("aws", TARGET, None, ""),
+        ("aws", TARGET, "Standby", ""),
+        ("aws", TARGET, "Detached", ""),
+        ("aws", TARGET, "Warmed:Running", ""),
+        ("aws", TARGET, "Warmed:Stopped", GROUP.format("stops")),
+        ("aws", TARGET, "Warmed:Hibernated", GROUP.format("hibernates")),
+        ("aws", TARGET, "Warmed:Terminated", GROUP.format("terminates")),
+        ("aws", "spot/instance-action", '{"action": "stop"}', "AWS stops this spot machine"),
+        ("gcp", "maintenance-event", "MIGRATE_ON_HOST_MAINTENANCE", ""),
+        (
+            "gcp",
+            "maintenance-event",
+            "TERMINATE_ON_HOST_MAINTENANCE",
+            "Google Cloud stops this machine for maintenance",
+        ),
+    ],
+)
+def test_only_the_end_of_a_machine_is_a_notice(provider, path, value, notice) -> None:
+    with MetadataStandIn(provider) as stand_in:
+        service = MetadataService(provider, stand_in.address)
+        stand_in.values[path] = value
+        assert (ask(service).trouble, ask(service).notice) == ("", notice)
+
+
+def test_googles_provisioning_model_marks_a_spot_machine_too() -> None:
+    with MetadataStandIn("gcp") as stand_in:
+        stand_in.values["scheduling/provisioning-model"] = "SPOT"
+        assert ask(MetadataService("gcp", stand_in.address)).interruptible
+
+
+@pytest.mark.parametrize(("zone", "place"), [(None, ("", "")), ("fsn1", ("fsn1", "fsn1"))])
+def test_hetzner_may_name_no_data_centre(zone: str | None, place: tuple[str, str]) -> None:
+    with MetadataStandIn("hetzner") as stand_in:
+        stand_in.values["availability-zone"] = zone
+        assert ask(MetadataService("hetzner", stand_in.address)) == Cloud("hetzner", *place, "", "43", False)
 
 
 def test_a_session_lasts_until_its_token_is_refused() -> None:
@@ -111,6 +190,7 @@ def test_a_session_lasts_until_its_token_is_refused() -> None:
         ("garbage", "answers in an unknown form"),
         ("endless", "answers in an unknown form"),
         ("error", "answers with status 503"),
+        ("busy", "answers with status 429"),
         ("no-token", "a container on a bridge needs a hop limit of 2"),
     ],
 )
