@@ -1,5 +1,5 @@
 # A coordinator and a group of nodes on AWS, in the default network of a region. deploy/README.md has the steps.
-# This file is only checked for its syntax: it was never applied to a real cloud.
+# This file passes `tofu validate`, but was never applied to a real cloud.
 
 terraform {
   required_providers {
@@ -10,8 +10,17 @@ terraform {
   }
 }
 
+provider "aws" {
+  region = var.region
+}
+
+variable "region" {
+  description = "The region, such as eu-west-1"
+  type        = string
+}
+
 variable "key_name" {
-  description = "The EC2 key pair for ssh to the coordinator"
+  description = "The EC2 key pair for ssh to the machines"
   type        = string
 }
 
@@ -37,18 +46,40 @@ variable "most_nodes" {
 }
 
 locals {
-  user_data = "${path.module}/nodes.yaml"
-  groups    = fileexists(local.user_data) ? 1 : 0
+  instance_type = "t3.small"
+  user_data     = "${path.module}/nodes.yaml"
+  groups        = fileexists(local.user_data) ? 1 : 0
 }
 
 data "aws_vpc" "default" {
   default = true
 }
 
+# Not every zone has every type of machine.
+data "aws_ec2_instance_type_offerings" "zones" {
+  location_type = "availability-zone"
+
+  filter {
+    name   = "instance-type"
+    values = [local.instance_type]
+  }
+}
+
 data "aws_subnets" "default" {
   filter {
     name   = "vpc-id"
     values = [data.aws_vpc.default.id]
+  }
+
+  # Only these subnets give a machine a public address.
+  filter {
+    name   = "default-for-az"
+    values = ["true"]
+  }
+
+  filter {
+    name   = "availability-zone"
+    values = data.aws_ec2_instance_type_offerings.zones.locations
   }
 }
 
@@ -86,7 +117,8 @@ resource "aws_security_group" "cluster" {
 
 resource "aws_instance" "coordinator" {
   ami                    = data.aws_ssm_parameter.debian.insecure_value
-  instance_type          = "t3.small"
+  instance_type          = local.instance_type
+  subnet_id              = sort(data.aws_subnets.default.ids)[0]
   key_name               = var.key_name
   vpc_security_group_ids = [aws_security_group.cluster.id]
   tags                   = { Name = "stratoswarm" }
@@ -102,9 +134,9 @@ resource "aws_instance" "coordinator" {
     ./stratoswarm up --at-boot --no-node
   END
 
-  # The cluster's state is on this machine: a newer image must not replace it.
+  # The cluster's state is on this machine: a newer image or a new zone must not replace it.
   lifecycle {
-    ignore_changes = [ami, user_data]
+    ignore_changes = [ami, subnet_id, user_data]
   }
 }
 
@@ -112,7 +144,8 @@ resource "aws_launch_template" "node" {
   count                  = local.groups
   name_prefix            = "swarmlet-"
   image_id               = data.aws_ssm_parameter.debian.insecure_value
-  instance_type          = "t3.small"
+  instance_type          = local.instance_type
+  key_name               = var.key_name
   vpc_security_group_ids = [aws_security_group.cluster.id]
   user_data              = sensitive(filebase64(local.user_data))
 
@@ -126,7 +159,7 @@ resource "aws_launch_template" "node" {
 resource "aws_autoscaling_group" "nodes" {
   count               = local.groups
   name_prefix         = "swarmlet-"
-  min_size            = 2
+  min_size            = min(2, var.most_nodes)
   max_size            = var.most_nodes
   vpc_zone_identifier = data.aws_subnets.default.ids
 
@@ -134,14 +167,23 @@ resource "aws_autoscaling_group" "nodes" {
     id      = aws_launch_template.node[0].id
     version = aws_launch_template.node[0].latest_version
   }
+
+  # Without this wait a machine shuts down before its work has started elsewhere.
+  initial_lifecycle_hook {
+    name                 = "drain"
+    lifecycle_transition = "autoscaling:EC2_INSTANCE_TERMINATING"
+    heartbeat_timeout    = 120
+    default_result       = "CONTINUE"
+  }
 }
 
+# The token admits more nodes than the group has: a new machine starts while the old one drains.
 output "make_token" {
   description = "The command that writes the user data of the group"
   value = join(" ", [
     "umask 077; ssh admin@${aws_instance.coordinator.public_ip}",
     "'cloud-init status --wait >&2; sudo stratoswarm cluster create-join-token --ephemeral",
-    "--uses ${var.most_nodes} --expires 90d --force --cidr ${data.aws_vpc.default.cidr_block}",
+    "--uses ${2 * var.most_nodes} --expires 90d --force --cidr ${data.aws_vpc.default.cidr_block}",
     "--endpoint ${aws_instance.coordinator.private_ip}:7946 --output cloud-init'",
     "</dev/null >nodes.new && mv nodes.new nodes.yaml",
   ])
