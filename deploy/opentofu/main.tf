@@ -47,8 +47,10 @@ variable "most_nodes" {
 
 locals {
   instance_type = "t3.small"
-  user_data     = "${path.module}/nodes.yaml"
-  groups        = fileexists(local.user_data) ? 1 : 0
+  nodes_file    = "${path.module}/nodes.yaml"
+  groups        = fileexists(local.nodes_file) ? 1 : 0
+  # The first apply has no such file, and checks the group's arguments all the same.
+  user_data = sensitive(local.groups == 1 ? filebase64(local.nodes_file) : "")
 }
 
 data "aws_vpc" "default" {
@@ -147,7 +149,7 @@ resource "aws_launch_template" "node" {
   instance_type          = local.instance_type
   key_name               = var.key_name
   vpc_security_group_ids = [aws_security_group.cluster.id]
-  user_data              = sensitive(filebase64(local.user_data))
+  user_data              = local.user_data
 
   # The user data holds the token; with one hop, containers on a bridge cannot ask for it.
   metadata_options {
@@ -181,10 +183,10 @@ resource "aws_autoscaling_group" "nodes" {
 output "make_token" {
   description = "The command that writes the user data of the group"
   value = join(" ", [
-    "umask 077; ssh admin@${aws_instance.coordinator.public_ip}",
+    "(umask 077; ssh admin@${aws_instance.coordinator.public_ip}",
     "'cloud-init status --wait >&2; sudo stratoswarm cluster create-join-token --ephemeral",
     "--uses ${2 * var.most_nodes} --expires 90d --force --cidr ${data.aws_vpc.default.cidr_block}",
     "--endpoint ${aws_instance.coordinator.private_ip}:7946 --output cloud-init'",
-    "</dev/null >nodes.new && mv nodes.new nodes.yaml",
+    "</dev/null >nodes.new && mv nodes.new nodes.yaml)",
   ])
 }
