@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.metadata_services import MetadataStandIn
 from tests.integration.harness import TODAY, Programs, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.kubectl import VERSIONS, Kubectl, program
@@ -283,6 +284,13 @@ def test_only_a_coordinator_that_is_older_keeps_values_from_being_sealed(
         assert found == [True, False]
         assert "commands of mixed repeat them" in said
         assert "what mixed writes to /users.db is gone" in said
+
+        # The older ones drop a cloud's facts, and must count the record: revisions of objects follow from it.
+        with MetadataStandIn("hetzner") as service:
+            agent = group.device("cloudy", token=group.token(), **service.env)
+            eventually(lambda: "cloud.zone" in group.wait_state("cloudy", "ready")["labels"], "the facts")
+        assert agent.stop() == 0
+        eventually(lambda: len(group.lengths()) == 1, "logs of one length")
 
         update("two")
         update("three")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -155,6 +155,13 @@ class Three(World):
             return (len(near), len(nodes)) == (len(self.names), len(NAMES) - len(self.names))
 
         eventually(all_there, "all of them having everything", 60)
+
+    def lengths(self) -> set[int]:
+        """Return the numbers of records in the audit logs of the coordinators."""
+        with ExitStack() as stack:
+            paths = (place / "cluster.db" for place in self.places.values())
+            databases = (stack.enter_context(closing(sqlite3.connect(path))) for path in paths)
+            return {db.execute("SELECT seq FROM head").fetchone()[0] for db in databases}
 
     def heads(self) -> set[bytes]:
         """Return the hash that each has for the newest record of the audit log that all of them have."""

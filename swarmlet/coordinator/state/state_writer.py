@@ -10,12 +10,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
-from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, UpdateNode
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
@@ -91,12 +94,19 @@ class StateWriter:
 
     async def _apply(self, command: AnyCommand) -> Result:
         try:
-            return await self._store.apply(command)
+            return await self._store.apply(self._with_key(command))
         except SwarmletError:
             raise
         except Exception as bug:
             logger.exception("a command failed", extra={"command": type(command).__name__})
             raise error(Code.INTERNAL, detail=f"{type(command).__name__}: {type(bug).__name__}") from bug
+
+    def _with_key(self, command: AnyCommand) -> AnyCommand:
+        """Give a key to an update that changes a field of a profile which older coordinators drop."""
+        if not isinstance(command, UpdateNode) or (node := self._cluster.nodes.get(command.node_uid)) is None:
+            return command
+        is_same = all(getattr(node.profile, name) == getattr(command.profile, name) for name in NEWER_FIELDS)
+        return command if is_same else replace(command, key=os.urandom(16).hex())
 
     def _on_change(self, change: Change) -> None:
         """Update memory after a change is on disk, and call the listeners."""

@@ -11,6 +11,8 @@ compared instead.
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from swarmlet.coordinator.store.command import Command
@@ -261,8 +263,16 @@ class SuspectNodes(Command, frozen=True, kw_only=True, tag="suspect-nodes"):
     reason: str
 
 
+#: The fields of a profile that coordinators of 32b09f17 drop.
+NEWER_FIELDS: Final = ("container_architecture", "old_engine", "glibc", "cloud")
+
+
 class UpdateNode(Command, frozen=True, kw_only=True, tag="update-node"):
-    """Record a member's hello, reduced to its token's ceiling (T8); ``clamped`` lists the reductions."""
+    """Record a member's hello, reduced to its token's ceiling (T8); ``clamped`` lists the reductions.
+
+    A change of :data:`NEWER_FIELDS` alone needs a ``key``, for which every version logs a record. All
+    coordinators must number their records alike, because the revisions of objects are those numbers.
+    """
 
     node_uid: str
     boot_id: str

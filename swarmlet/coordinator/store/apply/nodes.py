@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.store import queries, rows
 from swarmlet.coordinator.store.apply.removal import remove
 from swarmlet.coordinator.store.commands import (
+    NEWER_FIELDS,
     AllowHardware,
     LabelNode,
     NodeTransition,
@@ -134,11 +135,13 @@ def update_node(db: sqlite3.Connection, command: UpdateNode, effects: Effects) -
     _require_member(db, command.node_uid)
     # JSON has no NaN and no infinity, so drop such limits.
     limits = {name: value for name, value in command.limits.items() if math.isfinite(value)}
+    ignored = "" if command.key else "".join(f", '$.{name}'" for name in NEWER_FIELDS)
     changed = db.execute(
-        """
+        f"""
         UPDATE node SET boot_id = ?1, version = ?2, profile = ?3, fingerprint = ?4, limits = ?5, seen = ?6
-        WHERE node_uid = ?7 AND (boot_id, version, profile, limits, seen) <> (?1, ?2, ?3, ?5, ?6)
-        """,
+        WHERE node_uid = ?7 AND (boot_id, version, json_remove(profile{ignored}), limits, seen)
+            <> (?1, ?2, json_remove(?3{ignored}), ?5, ?6)
+        """,  # noqa: S608 - own text
         (
             command.boot_id,
             command.version,

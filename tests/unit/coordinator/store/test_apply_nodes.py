@@ -5,10 +5,12 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.dispatch import decode
+from swarmlet.model.cloud import Cloud
 from swarmlet.model.membership import Availability, NodeState, may_follow
 from tests.fakes.history import (
     T0,
@@ -147,6 +149,15 @@ def test_a_hello_that_says_the_same_changes_nothing(member: Bench) -> None:
     assert not member.do(update()).changed
     assert member.do(update(boot_id="c")).changed
     assert node(member).boot_id == "c"
+
+
+def test_a_change_that_older_coordinators_drop_gets_a_record_only_with_a_key(member: Bench) -> None:
+    in_cloud = replace(profile("pi"), cloud=Cloud("aws"))
+    member.do(update())
+    assert not member.do(update(profile=in_cloud)).changed
+    assert member.do(update(profile=in_cloud, key="k")).changed
+    assert not member.do(update()).changed  # as an older leader repeats a hello
+    assert node(member).profile == in_cloud
 
 
 def test_limits_that_are_no_numbers_are_none_and_the_row_can_be_read(member: Bench) -> None:
