@@ -173,9 +173,7 @@ class Coordinator:
         cluster.is_disk_full = (lambda: store.short_of_room) if group is None else group.watchdog.is_disk_full
         cluster.load_rest(snapshot.generations, snapshot.people)
         self._state_writer = state_writer = StateWriter(store, cluster, tasks, RepeatCounter(snapshot.tried))
-        self._registry = registry = NodeStates(
-            config.terms.lease_ms, self._return_ms, config.terms.long_lease_ms
-        )
+        self._registry = registry = NodeStates(config.terms, self._return_ms)
         self._leaf = Leaf(keys.authority, keys.files, clock)
         self._link = Link(self._on_event)
         engine = self._link.engine
@@ -488,7 +486,8 @@ class Coordinator:
 
     async def _overview(self) -> ClusterView:
         tokens = await self._store.read(queries.ephemeral_tokens)
-        of_groups = ephemeral_notes(tokens, self._cluster.nodes.values(), self._clock.wall_ms())
+        down = await self._store.read(queries.down_ephemeral_nodes)
+        of_groups = ephemeral_notes(tokens, down, self._clock.wall_ms())
         facts = FixedValues(
             directory=str(self._config.directory),
             fingerprint=f"SHA256:{self._leaf.authority.pin.hex()}",

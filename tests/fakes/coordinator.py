@@ -12,6 +12,7 @@ from typing import Any
 from swarmlet import _native
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.nodes.image_requests import FetchedImage
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
@@ -127,7 +128,7 @@ async def inside(directory: Path, *, planning: bool = True) -> AsyncIterator[Ins
         cluster = ClusterState(snapshot.cluster, KEYS)
         cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments)
         state_writer = StateWriter(store, cluster, tasks)
-        registry = NodeStates(15_000)
+        registry = NodeStates(Terms())
         planner = SchedulerLoop(cluster, state_writer, registry, clock, lambda: None, fetch_image=_has_image)
         state_writer.on_changed(lambda _command, _result: planner.wake())
         loop = tasks.create_task(planner.run()) if planning else None

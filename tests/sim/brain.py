@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from swarmlet.coordinator.nodes.dispatcher import Dispatch, wanted
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.session import Certificate, Phase, advance, objection
 from swarmlet.coordinator.scheduling.planner import Plan, plan
@@ -84,7 +85,7 @@ class Brain:
         self.cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments, snapshot.versions)
         for uid, generation in snapshot.generations.items():
             self.cluster.put_generation(uid, generation)
-        self.registry = NodeStates(int(LEASE_S * 1000))
+        self.registry = NodeStates(Terms(lease_ms=int(LEASE_S * 1000)))
         self.voices: dict[str, Voice] = {}
         self.leases: dict[str, Lease] = {}
         self._planning = False
@@ -185,7 +186,7 @@ class Brain:
         now = self.clock.now
         gone, present = self.registry.gone_s(now), self.registry.present
         context = PlanContext(
-            self.clock.ms, gone, present, now - self._began, LEASE_S, reason, images=self.images
+            self.clock.ms, gone, present, now - self._began, self.registry.terms, reason, images=self.images
         )
         decided = plan(self.cluster, dirty, context, changed_nodes)
         if decided.wake_s is not None:

@@ -16,10 +16,10 @@ from collections.abc import Set as AbstractSet
 from itertools import chain
 from typing import NamedTuple
 
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.reassignment_hold import Brake, Suspension
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import NodeTransition, SuspectNodes
-from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import NodeState, may_follow
 from swarmlet.model.records import NodeRecord
 
@@ -66,14 +66,12 @@ class NodeStates:
     """Keeps the lease states since this coordinator started, in memory; the store has the recorded states.
 
     Args:
-        lease_ms: The length of a lease.
+        terms: The lengths of leases.
         return_ms: Time that members have beyond their lease to return after this coordinator was away.
-        long_lease_ms: The length of a lease in low-data mode.
     """
 
-    def __init__(self, lease_ms: int, return_ms: int = 0, long_lease_ms: int = LEASE_MS) -> None:
-        self.lease_s = lease_ms / 1000
-        self.long_lease_s = long_lease_ms / 1000
+    def __init__(self, terms: Terms, return_ms: int = 0) -> None:
+        self.terms = terms
         self._return_s = return_ms / 1000
         self._startup_grace = StartupGrace()
         self._present: set[str] = set()
@@ -107,7 +105,7 @@ class NodeStates:
             self._mark_away(node, self._away_since(node, now, 0))
             if node.state is NodeState.READY:
                 ready.append(node.node_uid)
-        self._startup_grace = StartupGrace(expected, self.lease_s + self._return_s, just_lapsed)
+        self._startup_grace = StartupGrace(expected, self.terms.lease_ms / 1000 + self._return_s, just_lapsed)
         reason = "the coordinator restarted and waits for the node to come back"
         parts = [tuple(ready[start : start + AT_ONCE]) for start in range(0, len(ready), AT_ONCE)]
         return [SuspectNodes(at_ms=at_ms, actor=ACTOR, nodes=part, reason=reason) for part in parts], expected
@@ -182,15 +180,12 @@ class NodeStates:
         braked = self._brake.update(now, len(self._present), self._missed.values(), lapsed)
         return braked or self._startup_grace.suspended(now, self._down)
 
-    def _lease_of(self, node: NodeRecord) -> float:
-        return self.long_lease_s if LONG_LEASE in node.labels else self.lease_s
-
     def _away_since(self, node: NodeRecord, now: float, age_ms: int) -> float:
         """Return the time from which a silent node counts as away (N6): a usual lease before its lapse.
 
         The brake looks back a minute from a lapse, and would miss nodes that became suspect long before it.
         """
-        return now + max(0.0, self._lease_of(node) - self.lease_s - age_ms / 1000)
+        return now + max(0, self.terms.longest_ms(node) - self.terms.lease_ms - age_ms) / 1000
 
     def _mark_back(self, node_uid: str) -> None:
         self._away.pop(node_uid, None)
@@ -227,7 +222,7 @@ class NodeStates:
             return f"its connection ended ({ending})" if ending else f"no heartbeat for {age}"
         if change == "lost":
             cause = f"its connection ended ({ending}) and " if ending else ""
-            lease_s = self._lease_of(node)
+            lease_s = self.terms.longest_ms(node) / 1000
             return f"{cause}no heartbeat came for {age}: after {lease_s:g} s a node counts as down"
         if node.state is NodeState.JOINED:
             return "it connected with its certificate"

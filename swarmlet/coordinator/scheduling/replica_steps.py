@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
-from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.states import AssignmentState
@@ -42,8 +42,7 @@ class PlanContext(NamedTuple):
         gone_s: Seconds since the lease of each node that is down lapsed, or since a node was removed.
         present: Nodes that hold their lease, also where this is not on disk yet.
         up_s: Seconds since this coordinator started: nodes not in ``gone_s`` are gone at least as long.
-        lease_s: Length of a lease, in seconds.
-        long_lease_s: Length of a lease in low-data mode, in seconds.
+        terms: The lengths of leases.
         suspended: Why reassignment is suspended (N6), or ``None``.
         began_ms: When this coordinator started, as ``now_ms``.
         founded_ms: When the cluster was founded.
@@ -54,12 +53,11 @@ class PlanContext(NamedTuple):
     gone_s: Mapping[str, float] = {}
     present: AbstractSet[str] = frozenset()
     up_s: float = math.inf
-    lease_s: float = 15.0
+    terms: Terms = Terms()
     suspended: str | None = None
     began_ms: int = 0
     founded_ms: int = 0
     images: Mapping[ImageKey, ImageNews] = {}
-    long_lease_s: float = LEASE_MS / 1000
 
 
 class Step(enum.Enum):
@@ -120,9 +118,8 @@ def patience(
     """Return the seconds in which a replica may not start elsewhere, as it may still run on its old node."""
     gone_s = context.gone_s.get(current.node_uid, context.up_s)
     if node is None or node.state in PAST:
-        is_long = node is not None and LONG_LEASE in node.labels
-        lease_s = context.long_lease_s if is_long else context.lease_s
-        return lease_s + GRACE_S - gone_s if singleton else 0.0
+        lease_ms = context.terms.lease_ms if node is None else context.terms.longest_ms(node)
+        return lease_ms / 1000 + GRACE_S - gone_s if singleton else 0.0
     if is_live(current) and node.state is NodeState.DOWN:
         return GRACE_S if current.node_uid in context.present else GRACE_S - gone_s
     return 0.0

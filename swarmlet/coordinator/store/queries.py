@@ -154,6 +154,11 @@ def has_past_ephemeral_nodes(db: sqlite3.Connection) -> bool:
     return bool(db.execute("SELECT 1 FROM node WHERE remove_after_s > 0 AND removed_ms > 0").fetchone())
 
 
+def down_ephemeral_nodes(db: sqlite3.Connection) -> tuple[NodeRecord, ...]:
+    """Return the ephemeral nodes that are down, also those of revoked tokens; other nodes are not read."""
+    return _nodes(db, "WHERE jti IN (SELECT jti FROM token WHERE remove_after_s > 0) AND state = 'down'", ())
+
+
 def _nodes(db: sqlite3.Connection, clause: str, values: tuple[object, ...]) -> tuple[NodeRecord, ...]:
     return tuple(map(rows.node, db.execute(f"SELECT {rows.NODE} FROM node {clause}", values)))  # noqa: S608 - own text
 

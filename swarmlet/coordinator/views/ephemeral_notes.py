@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from swarmlet.clock import spoken
-from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, TokenRecord
 
@@ -17,14 +16,13 @@ _SHOWN: Final = 5
 
 
 def ephemeral_notes(
-    tokens: Collection[TokenRecord], nodes: Iterable[NodeRecord], now_ms: int
+    tokens: Collection[TokenRecord], down: Iterable[NodeRecord], now_ms: int
 ) -> Iterator[str]:
-    """Yield the warnings about ephemeral tokens that are not revoked, and about nodes that cannot go."""
+    """Yield the warnings about ephemeral tokens that are not revoked, and their nodes that stay down."""
     for token in tokens:
         if note := _token_note(token, now_ms):
             yield note
-    away = (node for node in nodes if node.remove_after_s and node.state is NodeState.DOWN)
-    if names := sorted(node.name for node in away if node.profile.volumes):
+    if names := sorted(node.name for node in down if node.profile.volumes):
         yield (
             f"ephemeral nodes are down and stay because they have volumes: {few(names, _SHOWN)}; start them,"
             f" or give their data up:  stratoswarm nodes rm {names[0]} --leave-volumes"

@@ -197,7 +197,7 @@ async def test_a_node_with_volumes_stays_keeps_its_place_and_is_named(tmp_path: 
         await nodes.wait(7200)
         with pytest.raises(SwarmletError, match="SWL-106"):
             await nodes.join()
-        (note,) = ephemeral_notes((), nodes.parts.cluster.nodes.values(), NOW_MS)
+        (note,) = ephemeral_notes((), await nodes.parts.store.read(queries.down_ephemeral_nodes), NOW_MS)
         assert "nodes rm worker-000002 --leave-volumes" in note
 
         await nodes.parts.apply(RemoveNode, node_uid=keeper)

@@ -31,7 +31,7 @@ def test_n4_singletons_wait_for_long_leases_after_a_restore() -> None:
 
 
 def test_n6_an_outage_of_the_carrier_moves_no_work() -> None:
-    states, nodes = NodeStates(15_000), [node(f"n{number}", labels=LONG) for number in range(4)]
+    states, nodes = NodeStates(Terms()), [node(f"n{number}", labels=LONG) for number in range(4)]
     for number, record in enumerate(nodes):
         states.lease(record, "joined", 0, 0, 0)
         states.lease(record, "suspect", 150_000, 150 + 15 * number, 0)

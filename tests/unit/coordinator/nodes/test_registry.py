@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import AT_ONCE, NodeStates
 from swarmlet.coordinator.nodes.reassignment_hold import SETTLE_S, WINDOW_S, Brake
 from swarmlet.model.membership import NodeState, may_follow
@@ -34,12 +35,12 @@ def lease(registry: NodeStates, one, change: str, now: float = 0.0, age_ms: int 
     ],
 )
 def test_each_transition_of_a_lease_has_one_meaning(before, change, after) -> None:
-    command = lease(NodeStates(15_000), node(state=before), change)
+    command = lease(NodeStates(Terms()), node(state=before), change)
     assert (command.state if command else None) is after
 
 
 def test_reasons_say_what_happened() -> None:
-    registry = NodeStates(15_000)
+    registry = NodeStates(Terms())
     assert lease(registry, node(), "suspect", age_ms=7400).reason == "no heartbeat for 7 s"
     registry.closed("uid-n", "timed-out")
     assert lease(registry, node(), "suspect").reason == "its connection ended (timed-out)"
@@ -54,20 +55,20 @@ def test_reasons_say_what_happened() -> None:
 
 def test_after_a_restart_everyone_who_was_well_is_expected_and_suspect() -> None:
     rows = [node(state.value, state=state) for state in NodeState]
-    suspicions, expected = NodeStates(15_000).restart(rows, now=5, at_ms=7)
+    suspicions, expected = NodeStates(Terms()).restart(rows, now=5, at_ms=7)
     assert expected == ["uid-ready", "uid-suspect"]
     assert [(one.nodes, one.at_ms) for one in suspicions] == [(("uid-ready",), 7)]
 
 
 def test_after_a_restart_thousands_are_suspected_by_a_few_commands() -> None:
     rows = [node(f"n{number}") for number in range(2 * AT_ONCE + 1)]
-    suspicions, expected = NodeStates(15_000).restart(rows, now=5, at_ms=7)
+    suspicions, expected = NodeStates(Terms()).restart(rows, now=5, at_ms=7)
     assert [len(one.nodes) for one in suspicions] == [AT_ONCE, AT_ONCE, 1]
     assert [uid for one in suspicions for uid in one.nodes] == expected
 
 
 def test_the_time_since_a_lease_lapsed_is_told_until_it_is_back() -> None:
-    registry = NodeStates(15_000)
+    registry = NodeStates(Terms())
     lease(registry, node(), "suspect", now=10)
     assert registry.gone_s(20) == {}
     lease(registry, node(state=NodeState.SUSPECT), "lost", now=20)
@@ -80,7 +81,7 @@ def test_the_time_since_a_lease_lapsed_is_told_until_it_is_back() -> None:
     st.lists(st.sampled_from(["joined", "suspect", "lost", "back"]), max_size=30), st.sampled_from(NodeState)
 )
 def test_no_command_breaks_the_law_of_states(changes, first) -> None:
-    registry, one = NodeStates(15_000), node(state=first)
+    registry, one = NodeStates(Terms()), node(state=first)
     for now, change in enumerate(changes):
         command = lease(registry, one, change, now=now)
         if command is not None:
@@ -92,7 +93,7 @@ def test_no_command_breaks_the_law_of_states(changes, first) -> None:
 
 
 def cluster(count: int) -> tuple[NodeStates, list]:
-    registry = NodeStates(15_000)
+    registry = NodeStates(Terms())
     rows = [node(f"n{number}") for number in range(count)]
     for row in rows:
         lease(registry, replace(row, state=NodeState.JOINED), "joined")
@@ -165,7 +166,7 @@ def test_the_last_to_come_back_are_given_as_long_as_the_first() -> None:
 
 
 def test_a_restart_suspends_nothing_by_itself_but_counts_when_leases_lapse() -> None:
-    registry = NodeStates(15_000)
+    registry = NodeStates(Terms())
     rows = [node(f"n{number}") for number in range(4)]
     registry.restart(rows, now=0, at_ms=0)
     assert registry.suspended(1) is None
@@ -193,7 +194,7 @@ def test_while_thousands_are_away_they_are_not_counted_anew_at_every_question() 
 
 
 def test_a_removed_node_whose_row_does_not_say_so_yet_is_not_missed() -> None:
-    registry = NodeStates(15_000)
+    registry = NodeStates(Terms())
     others = [node(f"n{number}") for number in range(3)]
     for one in others:
         lease(registry, one, "joined")

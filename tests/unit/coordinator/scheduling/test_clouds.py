@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.group.voter_choice import steadiest
 from swarmlet.coordinator.mesh.node_events import Happenings
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
@@ -139,7 +140,7 @@ def test_no_vote_goes_to_such_a_machine_by_itself() -> None:
 
 @pytest.mark.parametrize(("notice", "is_suspended"), [("", True), ("it goes", False)])
 def test_announced_losses_do_not_look_like_a_fault_of_the_network(notice: str, is_suspended: bool) -> None:
-    states, nodes = NodeStates(15_000), [machine(name, notice=notice) for name in "abcd"]
+    states, nodes = NodeStates(Terms()), [machine(name, notice=notice) for name in "abcd"]
     for one in nodes:
         states.lease(one, "joined", 0, 0.0, 0)
     for one in nodes[:3]:

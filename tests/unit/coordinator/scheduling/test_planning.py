@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.scheduling import scheduler_loop
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import NodeTransition, RemoveNode, SetAvailability
@@ -63,7 +64,7 @@ async def test_work_of_a_lost_node_moves_after_the_grace(tmp_path, monkeypatch) 
 async def test_a_singleton_of_a_removed_node_waits_for_its_lease(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("swarmlet.coordinator.scheduling.replica_steps.GRACE_S", 0.1)
     async with inside(tmp_path) as parts:
-        parts.registry.lease_s = 0.3
+        parts.registry.terms = Terms(lease_ms=300)
         parts.planning._began = float("-inf")
         first = await parts.join("a")
         await parts.apply(SubmitWorkload, workload_id="w", spec=spec(on_partition=OnPartition.STOP))
