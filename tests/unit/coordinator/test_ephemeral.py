@@ -121,7 +121,7 @@ async def group(
         yield made
 
 
-async def test_500_machines_that_come_and_go_in_an_hour_leave_nothing_behind(tmp_path: Path) -> None:
+async def test_500_machines_that_come_and_go_in_an_hour_leave_only_digests_behind(tmp_path: Path) -> None:
     async with group(tmp_path, uses=40) as nodes:
         parts = nodes.parts
         await nodes.join()
@@ -141,6 +141,8 @@ async def test_500_machines_that_come_and_go_in_an_hour_leave_nothing_behind(tmp
         assert (token.uses, len(token.nodes)) == (1, 1)
         await parts.store.prune(parts.clock.wall_ms() + LOG_KEPT_MS)
         assert await parts.store.read(lambda db: db.execute("SELECT count(*) FROM log").fetchone()[0]) == 3
+        packed = "SELECT total(length(records)) FROM packed"
+        assert await parts.store.read(lambda db: db.execute(packed).fetchone()[0]) < 500 * 200
         assert (await parts.store.read(queries.verify_audit)).intact
         # Gossip holds 20,000 removals, and forgets each before the store does.
         assert removal_lasts_ms(wave[0]) < KEPT_MS
