@@ -170,7 +170,8 @@ def test_googles_provisioning_model_marks_a_spot_machine_too() -> None:
 def test_hetzner_may_name_no_data_centre(zone: str | None, place: tuple[str, str]) -> None:
     with MetadataStandIn("hetzner") as stand_in:
         stand_in.values["availability-zone"] = zone
-        assert ask(MetadataService("hetzner", stand_in.address)) == Cloud("hetzner", *place, "", "43", False)
+        facts = ask(MetadataService("hetzner", stand_in.address))
+    assert facts == Cloud("hetzner", *place, instance_id="43", interruptible=False)
 
 
 def test_a_session_lasts_until_its_token_is_refused() -> None:
