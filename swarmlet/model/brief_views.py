@@ -84,10 +84,11 @@ class TokenRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
 
 class RunRow(msgspec.Struct, frozen=True, gc=False):
-    """The command or image of a workload: a part of :class:`~swarmlet.model.workload.WorkloadSpec`."""
+    """What a workload runs, and for whom: a part of :class:`~swarmlet.model.workload.WorkloadSpec`."""
 
     command: tuple[str, ...] = ()
     image: str | None = None
+    app: str = ""
 
 
 class PlaceRow(msgspec.Struct, frozen=True, gc=False):
@@ -110,7 +111,7 @@ class Link(msgspec.Struct, frozen=True, gc=False):
 
 
 class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """A part of :class:`~swarmlet.model.views.WorkloadView`; ``app`` is that of its ``spec``."""
+    """A part of :class:`~swarmlet.model.views.WorkloadView`."""
 
     workload_id: str
     name: str
@@ -123,7 +124,6 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     assignments: tuple[PlaceRow, ...]
     succeeded: int = 0
     down: bool = False
-    app: str = ""
     links: tuple[Link, ...] = ()
 
 

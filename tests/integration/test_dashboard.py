@@ -394,6 +394,9 @@ def test_finished_work_is_counted_and_what_failed_needs_a_look(world: World, tab
     assert tab.findings() == []
     button(page, "Show again: broken has failed")
     expect(page.get_by_role("list", name="Problems")).to_contain_text("broken")
+    (listed,) = (line for line in world.stratoswarm_ok("problems").splitlines() if "broken" in line)
+    world.stratoswarm_ok("problems", "dismiss", listed.split()[0])
+    expect(page.get_by_text("1 put away")).to_be_visible()
     world.stratoswarm_ok("stop", "broken")
     expect(page.get_by_role("main")).not_to_contain_text("broken")
     tab.open("workloads")

@@ -53,6 +53,6 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def dismiss(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Dismiss a problem for all users, or take that back."""
-    api.cluster.dismiss_problem(args.problem, undo=args.undo)
+    (api.cluster.restore_problem if args.undo else api.cluster.dismiss_problem)(args.problem)
     render.out(f"{args.problem} is " + ("shown again" if args.undo else "dismissed until it happens again"))
     return Exit.DONE

@@ -25,10 +25,13 @@ class ClusterRoutes(Routes):
         """Return what is wrong, one problem for each cause, the worst first."""
         return self._transport.get(ProblemList, "/v1/problems", **({"all": "true"} if with_dismissed else {}))
 
-    def dismiss_problem(self, problem_id: str, *, undo: bool = False) -> ProblemList:
-        """Dismiss a problem for all users until it happens again, or take that back."""
-        path = f"/v1/problems/{part(problem_id)}/dismissal"
-        return self._transport.change(ProblemList, "DELETE" if undo else "POST", path)
+    def dismiss_problem(self, problem_id: str) -> ProblemList:
+        """Dismiss a problem for all users until it happens again."""
+        return self._transport.change(ProblemList, "POST", f"/v1/problems/{part(problem_id)}/dismissal")
+
+    def restore_problem(self, problem_id: str) -> ProblemList:
+        """Show a dismissed problem again."""
+        return self._transport.change(ProblemList, "DELETE", f"/v1/problems/{part(problem_id)}/dismissal")
 
     def metrics(self) -> Iterator[bytes]:
         """Yield the cluster's metrics in the text format of Prometheus."""

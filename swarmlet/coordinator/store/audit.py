@@ -26,6 +26,9 @@ _NUMBERS: Final = struct.Struct(">QqBII")
 #: The hash before the first record.
 GENESIS: Final = bytes(32)
 
+#: The newest so many records have no gap. Before them the log keeps only what it audits, without placements.
+WHOLE_RECORDS: Final = 1_000_000
+
 #: Frequent kinds, which are not audited, except for reduced updates. A plan that moves nothing is frequent
 #: too.
 FREQUENT: Final = frozenset(
@@ -49,7 +52,7 @@ class AuditRecord(msgspec.Struct, frozen=True):
         at_ms: Unix milliseconds by the coordinator's clock.
         actor: The source of the command: ``uid:0``, ``node:<uid>``, ``coordinator``.
         kind: The command's tag, such as ``admit-node``.
-        audited: Whether the record belongs to the audit log; its payload is never deleted then.
+        audited: Whether the record belongs to the audit log; it never loses its payload then.
         payload: The command in msgpack, with secrets sealed; ``None`` once deleted.
         digest: SHA-256 of the payload.
         previous: Hash of the previous record, 32 zero bytes for the first.
@@ -124,6 +127,8 @@ def verify(
 ) -> AuditVerdict:
     """Check a chain from its first record, and return the first one that was edited, deleted or reordered.
 
+    Before the newest :data:`WHOLE_RECORDS`, a record that is missing is no fault.
+
     Args:
         records: All records by sequence number.
         head: The newest record according to the store.
@@ -136,6 +141,8 @@ def verify(
     attested = {trusted_head.seq: trusted_head.hash for trusted_head in trusted}
     last = Head(0, GENESIS)
     for record in records:
+        if last.seq < record.seq - 1 <= head.seq - WHOLE_RECORDS:
+            last = Head(record.seq - 1, record.previous)
         fault = _problem_of(record, last, attested, as_written)
         if fault is not None:
             return fault

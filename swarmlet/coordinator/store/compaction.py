@@ -2,6 +2,7 @@
 
 The digest of each payload is kept, and the hashes are recomputed on reading. So editing a packed record
 breaks the chain after it, as with any other record. This is not a command, because it changes no state.
+Only from a log of more than a million records are old ones deleted, so that machines cannot fill the disk.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.coordinator.store import rows
+from swarmlet.coordinator.store import audit, rows
 from swarmlet.coordinator.store.audit import AuditRecord, record_hash
 
 #: Most records that are packed in one transaction.
@@ -47,7 +48,7 @@ def prune(db: sqlite3.Connection, before_ms: int) -> int:
     The newest record of all stays as it is. The caller holds a transaction.
 
     Returns:
-        The number of packed records; 0 when none are left.
+        The number of packed or deleted records; 0 when none are left.
     """
     log_rows = db.execute(
         f"""
@@ -66,7 +67,18 @@ def prune(db: sqlite3.Connection, before_ms: int) -> int:
         blob = zlib.compress(_encoder.encode(_Run(run[0].previous, packed_records)))
         db.execute("INSERT INTO packed (first, records) VALUES (?, ?)", (run[0].seq, blob))
         db.execute("DELETE FROM log WHERE seq BETWEEN ? AND ?", (run[0].seq, run[-1].seq))
-    return len(log_rows)
+    return len(log_rows) or _thin(db, before_ms)
+
+
+def _thin(db: sqlite3.Connection, before_ms: int) -> int:
+    """Delete some packed runs and placements before the records that stay whole; return their number."""
+    (horizon,) = db.execute("SELECT seq - ? FROM head", (audit.WHOLE_RECORDS,)).fetchone() or (0,)
+    runs = "SELECT first FROM packed WHERE first + ?1 - 1 <= ?2 LIMIT ?1"
+    plans = "SELECT seq FROM log WHERE seq <= ?2 AND kind = 'plan-assignments' AND at_ms < ?3 LIMIT ?1"
+    return (
+        db.execute(f"DELETE FROM packed WHERE first IN ({runs})", (AT_ONCE, horizon)).rowcount  # noqa: S608
+        + db.execute(f"DELETE FROM log WHERE seq IN ({plans})", (AT_ONCE, horizon, before_ms)).rowcount  # noqa: S608
+    )
 
 
 def unpacked(db: sqlite3.Connection, *, newest_first: bool = False) -> Iterator[AuditRecord]:

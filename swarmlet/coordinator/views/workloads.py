@@ -179,7 +179,7 @@ def workload_row(
         reason=status.reason or _why_taken_back(workload),
         wanted=workload.wanted,
         running=status.running,
-        spec=RunRow(spec.command, spec.image),
+        spec=RunRow(spec.command, spec.image, spec.app),
         assignments=tuple(
             PlaceRow(
                 _name_of(record.node_uid, nodes),
@@ -191,7 +191,6 @@ def workload_row(
         ),
         succeeded=status.succeeded,
         down=status.is_down,
-        app=spec.app,
     )
 
 

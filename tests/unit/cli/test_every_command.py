@@ -276,6 +276,7 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
         "ui",
         "domains on",
         "domains root",
+        "problems dismiss",
         "kubeconfig",
         "nodes allow",
         "trigger",

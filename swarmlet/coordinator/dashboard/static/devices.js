@@ -44,7 +44,7 @@ function describer(work, problems) {
   const add = (name, text) => more.set(name, `${more.get(name) || ""} ${text}`);
   for (const one of work) {
     const homes = new Set(one.assignments.filter((place) => ["preparing", "running"].includes(place.state)).map((place) => place.node));
-    homes.forEach((name) => add(name, `app:${one.app || ""} workload:${one.name} image:${one.spec.image || ""}`));
+    homes.forEach((name) => add(name, `app:${one.spec.app || ""} workload:${one.name} image:${one.spec.image || ""}`));
   }
   problems.forEach((one) => one.nodes.forEach(({ name }) => add(name, `problem:${one.problem_id}`)));
   return (node) => `${node.name} class:${node.node_class} ${node.arch} version:${versionOf(node)} state:${mood(node)}

@@ -52,7 +52,7 @@ function Apps({ work }) {
   const may = useMay();
   const apps = new Map();
   for (const one of [...work].sort(worstFirst)) {
-    const key = one.app || one.workload_id;
+    const key = one.spec.app || one.workload_id;
     apps.set(key, [...(apps.get(key) || []), one]);
   }
   const [shown, more] = useSome([...apps], SHOWN_APPS);
@@ -60,7 +60,7 @@ function Apps({ work }) {
     <div class="heading"><h2 id="apps">Apps <span class="quiet">${apps.size}</span></h2>
       ${may("operator") && html`<a class="button" href="#/run">Run an app</a>`}</div>
     <ul class="rows">${shown.map(([key, parts]) => html`<li key=${key}>
-      ${parts[0].app && html`<h3>${parts[0].app}</h3>`}
+      ${parts[0].spec.app && html`<h3>${parts[0].spec.app}</h3>`}
       ${parts.sort((a, b) => inOrder(a.name, b.name)).map((one) => html`<${App} key=${one.workload_id} of=${one} />`)}</li>`)}</ul>
     ${more}</section>`;
 }

@@ -37,12 +37,12 @@ function List({ of: list }) {
   const [shown, more] = useSome(list, SHOWN);
   return html`<${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
-        <th scope="row"><a href="#/workloads/${one.workload_id}">${one.app && !one.name.includes("/") ? `${one.app}/` : ""}${one.name}</a></th>
+        <th scope="row"><a href="#/workloads/${one.workload_id}">${one.spec.app && !one.name.includes("/") ? `${one.spec.app}/` : ""}${one.name}</a></th>
         ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
         ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", one.reason, "text")}
         <td><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
 }
 
 const what = (one) => [one.spec.image, line(one.spec.command)].filter(Boolean).join(" ");
-const describe = (one) => `app:${one.app || ""} ${one.name} state:${stateOf(one)} image:${what(one)} ${one.reason}
+const describe = (one) => `app:${one.spec.app || ""} ${one.name} state:${stateOf(one)} image:${what(one)} ${one.reason}
   ${one.assignments.map((place) => `device:${place.node}`).join(" ")}`;

@@ -37,7 +37,7 @@ def test_what_was_not_measured_is_unknown_and_not_zero() -> None:
     put(history, 1060, 1070)
     first, step, values = history.of("pi", 1069.0)
     cpu = [one.cpu_permille for one in values]
-    assert len(values) == 1069 // 10 + 1
+    assert len(values) == 360  # an hour, also on a machine that has just started
     assert cpu[-7:] == [100, 100, 100, None, None, None, 100]
     assert first + (len(values) - 1) * step == 1060
     assert history.of("nobody", 5000.0)[2] == [Values()] * 360

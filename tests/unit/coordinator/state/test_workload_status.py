@@ -94,7 +94,7 @@ def test_what_runs_on_nodes_that_are_not_heard_of_says_so() -> None:
 
 
 def test_replicas_that_ended_well_are_counted() -> None:
-    assert stands(S.SUCCEEDED, S.SUCCEEDED, S.RUNNING)[3:] == (1, None, 2)
+    assert stands(S.SUCCEEDED, S.SUCCEEDED, S.RUNNING)[3:6] == (1, None, 2)
     assert stands(S.SUCCEEDED, S.FAILED, exit_code=3).succeeded == 1
 
 

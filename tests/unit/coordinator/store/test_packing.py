@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.coordinator.store import compaction, queries
+from swarmlet.coordinator.store import audit, compaction, queries
 from swarmlet.coordinator.store.commands import NodeTransition
 from swarmlet.model.membership import NodeState
-from tests.fakes.history import T0, Bench, admit, init, mint, submit, uid
+from tests.fakes.history import T0, Bench, admit, init, mint, move, place, plan, submit, uid
 
 #: How often the node comes and goes between two records that an auditor asks for.
 TIMES = 500
@@ -67,4 +67,32 @@ def test_a_packed_record_that_was_edited_or_lost_breaks_the_chain(flapping: Benc
         assert not queries.verify_audit(db, ()).intact
     db.execute("DELETE FROM packed WHERE first = ?", (first,))
     assert queries.verify_audit(db, ()).broken == first
+    flapping.close()
+
+
+def test_a_long_log_keeps_its_newest_records_whole_and_of_older_ones_what_users_did(
+    flapping: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(audit, "WHOLE_RECORDS", 300)
+    monkeypatch.setattr(compaction, "AT_ONCE", 100)
+    db, plans = flapping.db, []
+    flapping.do(move(1, NodeState.READY))
+    for number in range(1000):
+        flapping.do(move(1, (NodeState.DOWN, NodeState.READY)[number % 2]))
+        if number in {1, 999}:
+            flapping.do(plan(place(1, f"w{len(plans)}")))
+            plans.append(queries.head(db).seq)
+    before = list(queries.log(db))
+    while compaction.prune(db, 1 << 60):
+        pass
+    left = {record.seq: record for record in queries.log(db)}
+    assert {record.seq for record in before if record.audited} - left.keys() == {plans[0]}
+    assert left.keys() >= {record.seq for record in before[-300:]}
+    assert len(left) < 300 + 100 + 10
+    assert queries.verify_audit(db, ()).intact
+    db.execute("UPDATE log SET actor = 'uid:1' WHERE seq = 2")
+    assert queries.verify_audit(db, ()).broken == 2
+    db.execute("DELETE FROM log WHERE seq = 2")
+    db.execute("DELETE FROM packed WHERE first = (SELECT max(first) FROM packed)")
+    assert not queries.verify_audit(db, ()).intact
     flapping.close()

@@ -29,6 +29,7 @@ SCOPE = "room=lab"
 #: The routes for people with a scope, written down a second time. A new one is closed until it stands here.
 OPEN = {
     ("GET", "/v1/cluster"),
+    ("GET", "/v1/problems"),
     ("GET", "/v1/me"),
     ("GET", "/v1/openapi.json"),
     ("GET", "/v1/folders"),
