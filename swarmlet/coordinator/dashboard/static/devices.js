@@ -26,7 +26,7 @@ export function Devices({ nodes: rows, work, problems, query }) {
       ${may("admin") && html`<a class="button" href="#/add">Add a device</a>`}</div>
     <div class="tools filters"><${Find} value=${query.find} example="city=berlin hot" />
       <label>Group by <select value=${by} onChange=${(event) => setQuery({ by: event.target.value })}>
-        <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option>${name}</option>`)}
+        <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option value=${name}>${name}</option>`)}
         ${labels.map((name) => html`<option value="label:${name}">${name}</option>`)}</select></label>
       <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
         As a table</button></div>
