@@ -16,6 +16,7 @@ from swarmlet.model.membership import Availability
 from swarmlet.model.network_spec import Domain, PodNetwork, Proxy, Service, ServicePort, Upstream
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
+from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.people import (
     CredentialRequest,
     Granted,
@@ -132,6 +133,7 @@ __all__ = [
     "Overlap",
     "PackagesRequest",
     "PairingRequest",
+    "PastedFile",
     "Placing",
     "PodNetwork",
     "Port",

@@ -10,13 +10,8 @@ from swarmlet.model.views import NodeView, WorkloadView
 from swarmlet.model.volume_list import VolumeView
 
 
-class Facts(Protocol):
+class ComposeFacts(Protocol):
     """A cluster as the user who deploys sees it."""
-
-    @property
-    def version(self) -> str:
-        """The version of the coordinator, or of another one that answers and is older than 0.3.0."""
-        ...
 
     @property
     def nodes(self) -> Sequence[NodeView]:
@@ -26,11 +21,6 @@ class Facts(Protocol):
     @property
     def workloads(self) -> Sequence[WorkloadView]:
         """The workloads that ``stratoswarm ps`` lists."""
-        ...
-
-    @property
-    def running(self) -> Sequence[WorkloadView]:
-        """Those of them that have not ended."""
         ...
 
     @property
@@ -49,13 +39,27 @@ class Facts(Protocol):
         ...
 
     @property
-    def secrets(self) -> Collection[str]:
-        """The names of the secrets."""
+    def can_build(self) -> bool:
+        """Whether images can be built for this deployment."""
+        ...
+
+
+class Facts(ComposeFacts, Protocol):
+    """The same, with what only manifests of Kubernetes need."""
+
+    @property
+    def version(self) -> str:
+        """The version of the coordinator, or of another one that answers and is older than 0.3.0."""
         ...
 
     @property
-    def can_build(self) -> bool:
-        """Whether images can be built for this deployment."""
+    def running(self) -> Sequence[WorkloadView]:
+        """The workloads that have not ended."""
+        ...
+
+    @property
+    def secrets(self) -> Collection[str]:
+        """The names of the secrets."""
         ...
 
     def objects(self, namespace: str, *, prune: bool) -> Sequence[dict[str, Any]]:

@@ -7,7 +7,7 @@ A Compose project first becomes a deploy file (``compose/project.py``), and that
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from swarmlet.manifests.compose.project import Project, read_first
 from swarmlet.manifests.deploy_file import scripts, sources
 from swarmlet.manifests.deploy_file.workloads import count_workloads, parse_workloads
 from swarmlet.manifests.document import Fault, FaultyError, Value
-from swarmlet.manifests.facts import Facts
+from swarmlet.manifests.facts import ComposeFacts, Facts
 from swarmlet.manifests.files import Files, Folder
 from swarmlet.manifests.kubernetes.detection import any_manifest
 from swarmlet.manifests.options import LoadOptions
@@ -41,12 +41,23 @@ def load(files: Files, environment: Mapping[str, str], facts: Facts, options: Lo
     Raises:
         SwarmletError: ``SWL-400`` for an option that does not fit the files.
     """
-    is_kubernetes = not files.is_found and any_manifest(files.contents.values())
-    empty = Bundle(Format.KUBERNETES if is_kubernetes else Format.DEPLOY_FILE, UploadList(files.folder))
+    if not files.is_found and any_manifest(files.contents.values()):
+        return _or_faults(Format.KUBERNETES, files, lambda: _from_manifests(files, facts, options))
+    return load_file(files, environment, facts, options)
+
+
+def load_file(
+    files: Files, environment: Mapping[str, str], facts: ComposeFacts, options: LoadOptions
+) -> Bundle:
+    """Return as :func:`load`, for a deploy file or a Compose project."""
+    return _or_faults(Format.DEPLOY_FILE, files, lambda: _from_first_file(files, environment, facts, options))
+
+
+def _or_faults(kind: Format, files: Files, read: Callable[[], Bundle]) -> Bundle:
+    """Return what ``read`` returns, or a bundle with the fault of files that cannot be read."""
+    empty = Bundle(kind, UploadList(files.folder))
     try:
-        if is_kubernetes:
-            return _from_manifests(files, facts, options)
-        return _from_first_file(files, environment, facts, options)
+        return read()
     except FaultyError as unreadable:
         return empty._replace(faults=[unreadable.fault])
     except TooLargeError as excess:
@@ -55,7 +66,7 @@ def load(files: Files, environment: Mapping[str, str], facts: Facts, options: Lo
 
 
 def _from_first_file(
-    files: Files, environment: Mapping[str, str], facts: Facts, options: LoadOptions
+    files: Files, environment: Mapping[str, str], facts: ComposeFacts, options: LoadOptions
 ) -> Bundle:
     """Return the bundle of a deploy file or a Compose project, whichever the first file is."""
     named = {"namespace": options.namespace, "together": options.together, "spread": options.spread}

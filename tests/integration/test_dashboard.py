@@ -29,8 +29,8 @@ pytestmark = [
 expect.set_options(timeout=30_000)
 
 PAGES = (
-    "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "events", "events/changes",
-    "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
+    "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "run/file", "events",
+    "events/changes", "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
 )  # fmt: skip
 #: Where the coordinator answers other machines.
 API = f"127.0.0.1:{free_port()}"
@@ -42,6 +42,15 @@ printf '\\033[31m{HOSTILE}\\033[0m\\n'
 printf '%05000d\\n' 7
 printf '\\342\\200\\256backwards\\n'
 sleep 3600
+"""
+
+
+PASTED = """app: pasted
+workloads:
+  sign:
+    command: [sh, -c, "cat sign.txt; sleep 600"]
+    mode: service
+    files: {sign.txt: {content: "it says WORD\\n"}}
 """
 
 
@@ -434,6 +443,30 @@ def test_a_port_is_published_and_opened_in_a_tab(world: World, tab: Tab) -> None
         page.get_by_role("link", name="Open files").click()
     expect(opened.value.get_by_role("heading")).to_contain_text("Directory listing")
     world.stratoswarm_ok("stop", "files")
+
+
+def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -> None:
+    page, text = tab.open("run/file"), PASTED
+    box = page.get_by_role("textbox", name="A Compose file")
+    box.fill(text.replace("mode:", "mood:"))
+    button(page, "Check")
+    button(page, "Line 5")
+    assert box.evaluate("box => box.value.slice(box.selectionStart, box.selectionEnd)") == "    mood: service"
+    expect(page.get_by_role("button", name="Deploy")).to_have_count(0)
+    for word, change in (("one", "new"), ("two", "changed")):
+        box.fill(text.replace("WORD", word))
+        button(page, "Check")
+        expect(page.get_by_role("row", name=re.compile("^sign"))).to_contain_text(change)
+        assert tab.findings() == []
+        button(page, "Deploy")
+        expect(page.get_by_role("heading", name="Deployed pasted")).to_be_visible()
+        eventually(lambda word=word: f"it says {word}" in world.stratoswarm("logs", "sign").stdout, word)
+    world.stratoswarm_ok("stop", "sign")
+    box.fill("docker run -p 80:80 nginx")
+    button(page, "Check")
+    expect(box).to_have_value(re.compile('image: "nginx"'))
+    expect(page.get_by_role("alert")).to_contain_text("its token did not allow docker")
+    tab.errors.clear()
 
 
 def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:

@@ -11,6 +11,7 @@ from swarmlet.model.folder_list import FolderList
 from swarmlet.model.uploads import ContentView, InterpreterList
 
 if TYPE_CHECKING:
+    from swarmlet.model.pasted_file import PastedFile, TranslationView
     from swarmlet.model.requests import DeployRequest
     from swarmlet.model.workload_requests import SubmitRequest
 
@@ -25,6 +26,12 @@ class DeploymentsRoutes(Routes):
     def dry_run(self, request: SubmitRequest) -> DeploymentView:
         """Return where a single workload would run."""
         return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+
+    def translate(self, pasted: PastedFile) -> TranslationView:
+        """Return the request that a text stands for, as the dashboard does; it has no folder."""
+        from swarmlet.model.pasted_file import TranslationView  # noqa: PLC0415 - no command needs it
+
+        return self._transport.change(TranslationView, "POST", "/v1/deployments/translation", pasted)
 
     def fetch_images(self, request: DeployRequest) -> Iterator[bytes]:
         """Let nodes fetch a deployment's images; yield their progress, one JSON object to a line."""

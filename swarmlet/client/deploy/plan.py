@@ -12,11 +12,12 @@ from msgspec.structs import replace
 
 from swarmlet.client import rollout
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import folder_volumes, image_fetch, kept_secrets, lent_devices, ports
+from swarmlet.client.deploy import folder_volumes, image_fetch, kept_secrets, ports
 from swarmlet.client.deploy.options import DeployOptions, checked
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.exact_starts import losses, with_restarts, without_options
 from swarmlet.model.file_volumes import (
@@ -176,9 +177,7 @@ def _deploy_manifests(plan: Plan, store: ObjectStore, *, dry_run: bool) -> Deplo
     api, secrets = plan.api, plan.bundle.secrets
     trial = kept_secrets.changed(api, secrets)
     for request in () if dry_run else plan.requests:
-        api.deployments.apply(
-            replace(lent_devices.with_kinds(api, request), dry_run=True, new_secrets=trial or UNSET)
-        )
+        api.deployments.apply(replace(_with_kinds(api, request), dry_run=True, new_secrets=trial or UNSET))
     requests = [_prepared(plan, replace(request, dry_run=dry_run)) for request in plan.requests]
     kept_secrets.keep(api, {} if dry_run else secrets)
     if trial:
@@ -195,13 +194,17 @@ def _deploy_manifests(plan: Plan, store: ObjectStore, *, dry_run: bool) -> Deplo
 def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
     """Return a request whose files and images are in the cluster; no workload or secret has changed yet."""
     api, bundle, options, reporter = plan.api, plan.bundle, plan.options, plan.reporter
-    request = _bring(plan, image_fetch.with_options(lent_devices.with_kinds(api, request), options))
+    request = _bring(plan, image_fetch.with_options(_with_kinds(api, request), options))
     if not (request.dry_run or options.adopt):  # Compose has the ports of a project until it is stopped
         new_secrets = kept_secrets.changed(api, bundle.secrets) if bundle.secrets else request.new_secrets
         ports.check_free(api, replace(request, new_secrets=new_secrets), reporter)
     if image_fetch.fetches_first(request, detach=options.detach):
         request = _fetched(plan, request)
     return request
+
+
+def _with_kinds(api: Api, request: DeployRequest) -> DeployRequest:
+    return with_kinds(request, lambda: api.nodes.list().items)
 
 
 def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:

@@ -48,6 +48,7 @@ from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.folder_list import FolderList
 from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
+from swarmlet.model.pasted_file import PastedFile, TranslationView
 from swarmlet.model.people import (
     CredentialRequest,
     CredentialView,
@@ -283,6 +284,9 @@ ROUTES: tuple[Route, ...] = (
           "Show where a workload would run", DeploymentView, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deployments.apply,
           "Deploy the workloads of an application", DeploymentView, DeployRequest, part=True),
+    Route("POST", "/v1/deployments/translation", _OPERATOR, deployments.translate,
+          "Turn a pasted Compose file, deploy file or docker run into a request", TranslationView, PastedFile,
+          part=True),
     Route("POST", "/v1/deployments/images", _OPERATOR, deployments.fetch_images,
           "Let nodes fetch the images of a deployment", bytes, DeployRequest, part=True),
     Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, namespaces.stored,

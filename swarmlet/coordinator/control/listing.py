@@ -5,9 +5,10 @@ A row that changes meanwhile is listed in its old or its new state, never in a m
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -45,6 +46,14 @@ class Listing(Generic[Row]):
     cursor: Callable[[Row], str]
     limit: int | None = None
     slice: int = SLICE
+
+    async def views(self) -> list[Any]:
+        """Return the views of all rows; other tasks run between two slices."""
+        views: list[Any] = []
+        for start in range(0, len(self.rows), self.slice):
+            views += self.show(self.rows[start : start + self.slice])
+            await asyncio.sleep(0)
+        return views
 
     def parts(self) -> Iterator[bytes]:
         """Yield the JSON body in parts; each part is encoded on demand, and may be empty."""

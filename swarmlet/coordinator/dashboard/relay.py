@@ -30,7 +30,7 @@ _PROOF_S: Final = 2.0
 #: Seconds to connect to the coordinator; answers may take any time, as logs do.
 _CONNECT_S: Final = 5.0
 _LONGEST: Final = 64 * 1024
-_PASSED_ON: Final = ("Idempotency-Key", "Content-Type")
+_PASSED_ON: Final = ("Idempotency-Key", "Content-Type", "Content-Length")
 _ANSWERED: Final = ("Content-Type", "Failure-Mark")
 
 

@@ -16,7 +16,7 @@ from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
 from swarmlet.manifests.compose.storage.known_paths import KnownPaths
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.facts import Facts
+from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
@@ -67,7 +67,7 @@ class Project:
         first: tuple[Value, list[Fault]],
         budget: Budget,
         environment: Mapping[str, str],
-        facts: Facts,
+        facts: ComposeFacts,
         *,
         adopts: bool = False,
         in_place: bool = False,

@@ -12,6 +12,7 @@ from typing import get_args, get_type_hints
 from swarmlet.client import requests
 from swarmlet.client.api import Api
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
+from swarmlet.model.pasted_file import TranslationView
 from swarmlet.model.views import WorkloadList, WorkloadView
 from tests.fakes.api import FakeApi
 
@@ -50,7 +51,9 @@ def types_in(hint: object) -> set[type]:
 
 def test_the_public_requests_are_all_that_the_methods_take() -> None:
     public = {name: getattr(requests, name) for name in requests.__all__}
-    known = public | {"WorkloadList": WorkloadList, "WorkloadView": WorkloadView}  # answers that load late
+    known = public | {
+        kind.__name__: kind for kind in (WorkloadList, WorkloadView, TranslationView)
+    }  # load late
     hints = (get_type_hints(method, localns=known) | {"return": None} for method in methods())
     assert {kind for taken in hints for hint in taken.values() for kind in types_in(hint)} == {
         *public.values()

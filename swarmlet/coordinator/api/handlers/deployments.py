@@ -10,6 +10,7 @@ import msgspec
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.http.call import Call
 from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.pasted_file import PastedFile, TranslationView
 from swarmlet.model.pulls import FetchLine
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload_requests import SubmitRequest
@@ -23,6 +24,13 @@ async def try_workload(call: Call[SubmitRequest]) -> DeploymentView:
 async def apply(call: Call[DeployRequest]) -> DeploymentView:
     """``POST /v1/deployments``."""
     return await deploy.deploy(call.context, call.body)
+
+
+async def translate(call: Call[PastedFile]) -> TranslationView:
+    """``POST /v1/deployments/translation``."""
+    from swarmlet.coordinator.control.deployments.translation import translation  # noqa: PLC0415 - loads yaml
+
+    return await translation(call.context, call.body)
 
 
 async def fetch_images(call: Call[DeployRequest]) -> AsyncGenerator[bytes, None]:

@@ -71,7 +71,8 @@ export function byRequest(url, headers, wanted, hear) {
   return { isScarce: true, tell: () => { isChanged = true; asking.abort(); }, close: () => asking.abort(), ended: keepFollowing() };
 }
 
-async function* linesOf(answer) {
+/** Yields the lines of an answer as they come, also a last one without its end. */
+export async function* linesOf(answer) {
   const reader = answer.body.getReader();
   const decoder = new TextDecoder();
   let rest = "";
@@ -80,4 +81,5 @@ async function* linesOf(answer) {
     rest = lines.pop();
     yield* lines;
   }
+  if (rest) yield rest;
 }

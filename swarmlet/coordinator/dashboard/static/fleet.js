@@ -4,7 +4,7 @@ import { useTopic } from "./wire.js";
 import { counted, Failure, inOrder, Loading, useCluster, useMay, useSome } from "./parts.js";
 import { Devices, MOST_CARDS } from "./devices.js";
 import { Problems } from "./problems.js";
-import { Links, replicasOf, WorkState, worstFirst } from "./work.js";
+import { App, worstFirst } from "./work.js";
 
 const SHOWN_APPS = 30;
 
@@ -43,7 +43,7 @@ function FirstSteps({ hasDevices }) {
   if (!may("operator")) return html`<p class="quiet">Nothing runs yet</p>`;
   return html`<ul class="cards first-steps">
     ${may("admin") && step("#/add", "Add a device", "A server, a laptop or a Raspberry Pi joins with one line", !hasDevices)}
-    ${step("#/run", "Run an app", "A container image, or a few lines for the shell", hasDevices)}
+    ${step("#/run", "Run an app", "A container image, a Compose file or a command", hasDevices)}
     ${may("admin") && step("#/people", "Let somebody in", "A colleague, a phone or a screen on the wall")}</ul>`;
 }
 
@@ -64,9 +64,3 @@ function Apps({ work }) {
       ${parts.sort((a, b) => inOrder(a.name, b.name)).map((one) => html`<${App} key=${one.workload_id} of=${one} />`)}</li>`)}</ul>
     ${more}</section>`;
 }
-
-const App = ({ of: one }) => html`<div class="app">
-  <a href="#/workloads/${one.workload_id}"><strong>${one.name.split("/").pop()}</strong></a>
-  <span><${WorkState} of=${one} /> ${replicasOf(one)}</span>
-  <span class="quiet clipped">${one.spec.image?.split("/").pop().split("@")[0]}</span>
-  <span class="tools"><${Links} of=${one} most=${1} /></span></div>`;

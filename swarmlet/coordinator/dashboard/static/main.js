@@ -8,17 +8,25 @@ import { Fleet } from "./fleet.js";
 import { Node } from "./node.js";
 import { Workloads } from "./workloads.js";
 import { Workload } from "./workload.js";
-import { Run } from "./run.js";
 import { Events } from "./events.js";
 import { Add } from "./add.js";
 import { Waiting } from "./waiting.js";
 import { People } from "./people.js";
 import { Coordinators } from "./coordinators.js";
 
+/** Returns a page that is loaded when it is opened: the first view stays small. */
+const lazy = (load, name) => (route) => {
+  const [{ module, failure }, setLoaded] = useState({});
+  useEffect(() => { load().then((found) => setLoaded({ module: found }), (why) => setLoaded({ failure: why })); }, []);
+  if (failure) return html`<h1>StratoSwarm</h1><${Failure} why=${{ what: "This page did not arrive. Load it again." }} />`;
+  return module ? html`<${module[name]} ...${route} />` : html`<${Loading} />`;
+};
+
 /** Pages by the first word of the address behind `#/`; they get the rest of it as `path`, and its options as `query`. */
 const PAGES = {
   "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Fleet} ...${route} />`,
-  workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: Run, events: Events, add: Add, waiting: Waiting,
+  workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: lazy(() => import("./run.js"), "Run"),
+  events: Events, add: Add, waiting: Waiting,
   people: People, coordinators: Coordinators,
 };
 const MENU = [

@@ -1,14 +1,22 @@
-// Starts a workload: an image, or a script.
+// Starts work: an image or a script by a form, or a pasted file.
 import { html, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
 import { Command, Failure, useChange } from "./parts.js";
+import { Deploy } from "./deploy.js";
 import { openQuote, words } from "./shell.js";
 
 // A joined agent has 8080.
 const FIRST_PORT = 8081;
 const NOT_STARTED = "Nothing was started";
 
-export function Run() {
+export function Run({ path: [which] }) {
+  const link = (name, title) => html`<a href="#/run${name && `/${name}`}" aria-current=${(which || "") === name ? "page" : undefined}>${title}</a>`;
+  return html`<h1>Run an app</h1>
+    <nav class="choice" aria-label="Run an app">${link("", "An image or a command")}${link("file", "A Compose file")}</nav>
+    <${which === "file" ? Deploy : Form} />`;
+}
+
+function Form() {
   const [kind, setKind] = useState("container");
   const [port, setPort] = useState("");
   const [mistake, setMistake] = useState(null);
@@ -27,7 +35,7 @@ export function Run() {
   const choice = (value, title) => html`<label><input type="radio" name="kind" value=${value} checked=${kind === value}
     onChange=${() => setKind(value)} /> ${title}</label>`;
   const isService = isImage || port !== "";
-  return html`<h1>Run an app</h1><form class="panel steps" onSubmit=${start}>
+  return html`<form class="panel steps" onSubmit=${start}>
       <fieldset><legend>What</legend>${choice("container", "Image")}${choice("process", "Command")}</fieldset>
       ${isImage ? html`<label>Image <input name="image" required placeholder="nginx:1.27" autocomplete="off" autocapitalize="none" /></label>
         <label>Command <input name="command" placeholder="that of the image" autocomplete="off" spellcheck="false" /></label>`
@@ -44,14 +52,14 @@ export function Run() {
         <option value="batch" defaultSelected=${!isService}>a task: runs until it is done</option></select></label>
       <button class="primary">Start</button></form>
     <${Failure} why=${mistake || (failure && withoutOptions(failure))} />
-    <p class="quiet">Compose files, and all other options: <${Command} text="stratoswarm deploy FILE" />${" "}
-      <${Command} text="stratoswarm run --help" /></p>`;
+    <p class="quiet">All other options: <${Command} text="stratoswarm run --help" /></p>`;
 }
 
 function mistakeIn({ image, command }) {
   const quote = openQuote(command);
   if (/\s/.test(image.trim())) {
-    return { field: "image", what: "The name of an image is one word, such as nginx:1.27, without docker run", unchanged: NOT_STARTED };
+    const what = "The name of an image is one word, such as nginx:1.27. A whole docker run goes where a Compose file does";
+    return { field: "image", what, unchanged: NOT_STARTED };
   }
   return quote ? { field: "command", what: `The command has a quotation mark ${quote} that is not closed`, unchanged: NOT_STARTED } : null;
 }

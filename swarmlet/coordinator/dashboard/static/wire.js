@@ -1,7 +1,7 @@
 // Talks to the coordinator: requests, and one stream for everything that changes.
 import { useEffect, useState } from "./vendor/preact.js";
 import { codeOf, newToken } from "./credentials.js";
-import { byRequest, bySocket } from "./carriers.js";
+import { byRequest, bySocket, linesOf } from "./carriers.js";
 
 // A proxy may serve the page in a folder of its site, and several clusters beside each other.
 const FOLDER = new URL(".", location.href).pathname.slice(0, -1);
@@ -89,19 +89,33 @@ const headersOf = (session) => (session ? { Authorization: `Bearer ${session}` }
 
 /** Asks once and returns the answer; throws a Refusal. A change gets a key of its own, so that it is made once. */
 export async function ask(method, path, body, session = token()) {
+  const text = await (await answerTo(method, path, body, session)).text();
+  return text ? JSON.parse(text) : null;
+}
+
+/** Posts a request, and yields the lines of JSON of its answer; throws the Refusal that may stand behind a mark at its end. */
+export async function* askLines(path, body) {
+  const answer = await answerTo("POST", path, body, token());
+  const mark = answer.headers.get("Failure-Mark");
+  for await (const line of linesOf(answer)) {
+    if (mark && line.includes(mark)) throw new Refusal(JSON.parse(line.split(mark)[1]).error);
+    if (line) yield JSON.parse(line);
+  }
+}
+
+async function answerTo(method, path, body, session) {
   const headers = headersOf(session);
   if (method !== "GET") headers["Idempotency-Key"] = crypto.getRandomValues(new Uint32Array(4)).join("-");
   let answer;
   try {
-    answer = await fetch(HOME + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
+    answer = await fetch(HOME + path, { method, headers, body: body instanceof Uint8Array ? body : JSON.stringify(body) });
   } catch {
     throw new Refusal({ code: "", what: "The server of this page does not answer. If  stratoswarm ui  has ended, run it again." });
   }
-  const text = await answer.text();
-  if (answer.ok) return text ? JSON.parse(text) : null;
+  if (answer.ok) return answer;
   if (answer.status === 401) setState("signed-out");
   let told = { code: "", what: `${answer.status} ${answer.statusText}` };
-  try { told = JSON.parse(text).error; } catch { /* not one of ours */ }
+  try { told = (await answer.json()).error; } catch { /* not one of ours */ }
   throw new Refusal(told.code === AWAY ? { code: AWAY, what: "The coordinator does not answer", unchanged: told.unchanged } : told);
 }
 

@@ -36,3 +36,10 @@ export function Links({ of: one, most }) {
         aria-label="Open ${one.name} at ${short(address)}">Open${!most && ` ${short(address)}`} <span aria-hidden="true">↗</span></a>`
     : html`<code>${short(address)}</code>`));
 }
+
+/** A workload in one line. */
+export const App = ({ of: one }) => html`<div class="app">
+  <a href="#/workloads/${one.workload_id}"><strong>${one.name.split("/").pop()}</strong></a>
+  <span><${WorkState} of=${one} /> ${replicasOf(one)}</span>
+  <span class="quiet clipped">${one.spec.image?.split("/").pop().split("@")[0]}</span>
+  <span class="tools"><${Links} of=${one} most=${1} /></span></div>`;

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 
 from swarmlet.manifests.compose.storage.mounts import LentPath
-from swarmlet.manifests.facts import Facts
+from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import LocalPaths
 from swarmlet.model.paths import is_in
 from swarmlet.model.states import FINISHED
@@ -16,7 +16,7 @@ class KnownPaths:
     """The ``Paths`` of ``mounts.py``: those around the Compose file, and the lent ones."""
 
     def __init__(
-        self, local: LocalPaths, facts: Facts, *, adopts: bool = False, in_place: bool = False
+        self, local: LocalPaths, facts: ComposeFacts, *, adopts: bool = False, in_place: bool = False
     ) -> None:
         """Join both; with ``adopts`` all volumes get their data from Docker Compose."""
         self._facts, self.adopts, self.listing = facts, adopts, local.listing

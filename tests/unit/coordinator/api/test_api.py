@@ -227,6 +227,7 @@ NEEDED = {
     ("GET", "/v1/nodes/{ref}"): Role.VIEWER,
     ("GET", "/v1/nodes/{ref}/rtt/{other}"): Role.VIEWER,
     ("GET", "/v1/domains"): Role.VIEWER,
+    ("POST", "/v1/deployments/translation"): Role.OPERATOR,
     ("GET", "/v1/problems"): Role.VIEWER,
     ("POST", "/v1/problems/{id}/dismissal"): Role.OPERATOR,
     ("DELETE", "/v1/problems/{id}/dismissal"): Role.OPERATOR,

@@ -51,8 +51,14 @@ def test_libraries_are_as_they_were_published() -> None:
     assert found.keys() - VENDORED.keys() == {"LICENCES.txt"}
 
 
-def test_everything_together_is_small() -> None:
-    assert sum(len(file.packed) for file in files.files().values()) < 80_000
+def test_the_first_view_is_small_and_so_is_what_is_loaded_later() -> None:
+    sizes = {name: len(file.packed) for name, file in files.files().items()}
+    first = ["index.html", *re.findall(r'(?:href|src)="([^"]+)"', (PLACE / "index.html").read_text())]
+    for name in first:
+        first += {*re.findall(r'from "\./([^"]+)"', own().get(name, ""))} - {*first}
+    assert {"deploy.js", "vendor/uplot.js"} <= sizes.keys() - {*first}
+    assert sum(sizes[name] for name in {*first}) < 80_000
+    assert sum(sizes.values()) < 120_000
 
 
 def test_the_policy_lets_the_script_inside_the_page_run() -> None:
@@ -69,7 +75,7 @@ def test_nothing_needs_a_safari_after_15_4(suffix: str) -> None:
 
 def test_each_module_that_is_imported_exists() -> None:
     for name, text in own().items():
-        for module in re.findall(r'from "\./([^"]+)"', text):
+        for module in re.findall(r'(?:from |import\()"\./([^"]+)"', text):
             assert (PLACE / module).is_file(), f"{name} imports {module}"
 
 

@@ -32,6 +32,7 @@ PLAIN = {
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
+    "PastedFile": "text variables project",  # it changes nothing, and its request is checked when it is sent
     "PodNetwork": "services service_links as_before",
     "Service": "ports cluster_ip unready udp",
     "ServicePort": "port target name",

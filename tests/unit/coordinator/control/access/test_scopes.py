@@ -60,6 +60,7 @@ OPEN = {
     ("POST", "/v1/workloads/dry-run"),
     ("POST", "/v1/deployments"),
     ("POST", "/v1/deployments/images"),
+    ("POST", "/v1/deployments/translation"),
     ("POST", "/v1/interpreters"),
     ("GET", "/v1/stream"),
     ("GET", "/v1/usage"),

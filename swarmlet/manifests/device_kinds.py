@@ -1,24 +1,21 @@
-"""Decides how a Compose file names a device for the cluster: by its kind, or by its path on one node."""
+"""Decides how a Compose file names a device for the cluster: by its kind, or its path on one node. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Iterable
 
 from msgspec.structs import replace
 
 from swarmlet.model.devices import Lent, find_lent, name_of
 from swarmlet.model.requests import DeployRequest
-
-if TYPE_CHECKING:
-    from swarmlet.client.api import Api
+from swarmlet.model.views import NodeView
 
 
-def with_kinds(api: Api, request: DeployRequest) -> DeployRequest:
+def with_kinds(request: DeployRequest, nodes: Callable[[], Iterable[NodeView]]) -> DeployRequest:
     """Return a request whose devices have their known names where nodes lend them so."""
     if not any(name_of(device) for workload in request.workloads for device in workload.devices):
         return request
-    lent = [device for node in api.nodes.list().items for device in node.profile.devices]
+    lent = [device for node in nodes() for device in node.profile.devices]
     workloads = (
         replace(workload, devices=_by_kind(workload.devices, lent)) if workload.devices else workload
         for workload in request.workloads

@@ -1,0 +1,72 @@
+"""Translates a pasted file with what its sender may know of the cluster; changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import cached_property
+from typing import Any, Final, TypeVar
+
+from swarmlet.coordinator.control import folders, nodes, volumes
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.listing import Listing
+from swarmlet.coordinator.control.paging import RequestedPage
+from swarmlet.coordinator.control.workloads import status
+from swarmlet.manifests.pasted_file import translate
+from swarmlet.model.folder_list import FolderView
+from swarmlet.model.pasted_file import PastedFile, TranslationView
+from swarmlet.model.states import FINISHED
+from swarmlet.model.views import NodeView, WorkloadView
+from swarmlet.model.volume_list import VolumeView
+
+_T = TypeVar("_T")
+#: Seconds after which a fact is given up: the coordinator may have stopped.
+_FACT_S: Final = 60.0
+#: Reads one file at a time, since the largest take seconds.
+_reader: Final = ThreadPoolExecutor(1, "translation")
+
+
+async def translation(context: Context, pasted: PastedFile) -> TranslationView:
+    """Return the request that a pasted file stands for, or its faults."""
+    loop = asyncio.get_running_loop()
+    return await loop.run_in_executor(_reader, translate, pasted, _Facts(context, loop))
+
+
+class _Facts:
+    """Asks the operations of the event loop from another thread, when a fact is first needed."""
+
+    can_build = False
+
+    def __init__(self, context: Context, loop: asyncio.AbstractEventLoop) -> None:
+        self._context = context
+        self._loop = loop
+
+    @cached_property
+    def nodes(self) -> Sequence[NodeView]:
+        return self._ask(_items(nodes.listing(self._context, RequestedPage(), brief=False)))
+
+    @cached_property
+    def workloads(self) -> Sequence[WorkloadView]:
+        return self._ask(_items(status.listing(self._context, RequestedPage(), brief=False, hidden=FINISHED)))
+
+    @cached_property
+    def all_workloads(self) -> Sequence[WorkloadView]:
+        return self._ask(
+            _items(status.listing(self._context, RequestedPage(), brief=False, hidden=frozenset()))
+        )
+
+    @cached_property
+    def volumes(self) -> Sequence[VolumeView]:
+        return () if self._context.access.scope else self._ask(volumes.listing(self._context)).items
+
+    @cached_property
+    def folders(self) -> Sequence[FolderView]:
+        return self._ask(folders.listing(self._context)).items
+
+    def _ask(self, operation: Coroutine[Any, Any, _T]) -> _T:
+        return asyncio.run_coroutine_threadsafe(operation, self._loop).result(_FACT_S)
+
+
+async def _items(listing: Awaitable[Listing[Any]]) -> list[Any]:
+    return await (await listing).views()

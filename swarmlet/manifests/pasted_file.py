@@ -1,0 +1,62 @@
+"""Translates a pasted file into a request, as ``loader.py`` does for files in a folder. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from swarmlet.manifests import docker_run
+from swarmlet.manifests.device_kinds import with_kinds
+from swarmlet.manifests.document import Fault, FaultyError
+from swarmlet.manifests.facts import ComposeFacts
+from swarmlet.manifests.files import Files
+from swarmlet.manifests.kubernetes.detection import any_manifest
+from swarmlet.manifests.loader import load_file
+from swarmlet.manifests.options import LoadOptions
+from swarmlet.manifests.pasted_folder import PastedFolder
+from swarmlet.model.names import few
+from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
+
+_MOST_FAULTS: Final = 50
+_MANIFESTS: Final = "manifests of Kubernetes cannot be pasted: use  stratoswarm deploy  or  kubectl apply"
+_NO_NAME: Final = "the application needs a name: give it one, or write  name:  at the top"
+#: The project of a Compose file that names none.
+_UNNAMED: Final = "unnamed-pasted-file"
+
+
+def translate(pasted: PastedFile, facts: ComposeFacts) -> TranslationView:
+    """Return what a pasted file asks of a cluster, or its faults."""
+    try:
+        compose = docker_run.to_compose(pasted.text) if docker_run.is_docker_run(pasted.text) else ""
+    except FaultyError as unreadable:
+        return TranslationView(faults=_views([unreadable.fault]))
+    data, folder = (
+        (compose or pasted.text).encode(),
+        PastedFolder(pasted.project or _UNNAMED, pasted.variables),
+    )
+    if any_manifest([data]):
+        return TranslationView(faults=_views([Fault(1, "", _MANIFESTS)]))
+    bundle = load_file(Files(["-"], {"-": data}, folder, unnamed="line"), {}, facts, LoadOptions())
+    faults = [*bundle.faults]
+    faults += (
+        needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
+    )
+    if not faults and bundle.requests[0].app == _UNNAMED:
+        faults.append(Fault(1, "", _NO_NAME))
+    warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
+    if folder.mounted:
+        warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
+    if faults:
+        return TranslationView(faults=_views(faults), warnings=tuple(warnings), compose=compose)
+    return TranslationView(
+        request=with_kinds(bundle.requests[0], lambda: facts.nodes),
+        warnings=tuple(warnings),
+        compose=compose,
+        secrets=dict(bundle.secrets),
+        contents=bundle.uploads.contents,
+    )
+
+
+def _views(faults: Iterable[Fault]) -> tuple[FaultView, ...]:
+    distinct = sorted({(int(one.line), one.path, one.refusal()) for one in faults})
+    return tuple(FaultView(*one) for one in distinct[:_MOST_FAULTS])

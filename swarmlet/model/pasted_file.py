@@ -1,0 +1,54 @@
+"""A file that a user pastes in place of deploying it from a folder, and what it asks for."""
+
+from typing import Annotated
+
+import msgspec
+
+from swarmlet.model.requests import DeployRequest, Name
+from swarmlet.model.responses import View
+from swarmlet.model.spec import limits
+
+_Text = Annotated[str, limits(max_length=1024 * 1024, private=True)]
+
+
+class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/deployments/translation``: a Compose file, a deploy file or a ``docker run`` command.
+
+    ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder.
+    """
+
+    text: _Text
+    variables: _Text = ""
+    project: Name = ""
+
+    def __repr__(self) -> str:
+        """Return no part of the texts, which may have passwords."""
+        return "PastedFile(...)"
+
+
+class FaultView(msgspec.Struct, frozen=True, gc=False):
+    """What is refused at a line, from 1 on."""
+
+    line: int
+    path: str
+    text: str
+
+
+class TranslationView(View, frozen=True, kw_only=True):
+    """What a pasted file asks for; all values are the sender's own.
+
+    Attributes:
+        request: For ``POST /v1/deployments``; ``None`` while there are faults.
+        faults: The first of all that is refused.
+        warnings: What is not kept, or differs.
+        compose: The Compose file that a ``docker run`` stands for; the lines of faults are its lines.
+        secrets: The secrets to set before the request, by name.
+        contents: The files to upload before the request, by digest.
+    """
+
+    request: DeployRequest | None = None
+    faults: tuple[FaultView, ...] = ()
+    warnings: tuple[str, ...] = ()
+    compose: str = ""
+    secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
+    contents: dict[str, bytes] = msgspec.field(default_factory=dict)
