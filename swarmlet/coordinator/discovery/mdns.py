@@ -72,7 +72,7 @@ def place(bind: str, present: tuple[Interface, ...], own: Collection[Own] = ()) 
     ]
     ipv4 = [interface.address for interface in usable if interface.address is not None]
     if ip.version == 4:
-        return AnnouncedAddresses(tuple(ipv4[:MOST_ADDRESSES]), tuple(ipv4))
+        return AnnouncedAddresses(_outer(ipv4, usable, own), tuple(ipv4))
     with_ipv6 = [interface for interface in usable if interface.link_local is not None]
     routed = [
         item.address for item in ipv6 if any(item.interface == interface.name for interface in with_ipv6)
@@ -81,8 +81,16 @@ def place(bind: str, present: tuple[Interface, ...], own: Collection[Own] = ()) 
         return AnnouncedAddresses((bind,), tuple(interface.number for interface in with_ipv6))
     addresses = [*ipv4, *routed, *(str(interface.link_local) for interface in with_ipv6)]
     return AnnouncedAddresses(
-        tuple(addresses[:MOST_ADDRESSES]), (*ipv4, *(interface.number for interface in with_ipv6))
+        _outer(addresses, usable, own), (*ipv4, *(interface.number for interface in with_ipv6))
     )
+
+
+def _outer(addresses: list[str], usable: list[Interface], own: Collection[Own]) -> tuple[str, ...]:
+    """Return the addresses that other machines reach, or else all: those have an engine's bridges too."""
+    names = {item.interface for item in own if item.inner}
+    inner = {item.address for item in own if item.inner}
+    inner |= {str(interface.link_local) for interface in usable if interface.name in names}
+    return tuple([address for address in addresses if address not in inner] or addresses)[:MOST_ADDRESSES]
 
 
 class Published:

@@ -15,6 +15,7 @@ from swarmlet.model.announcement import Announcement
 
 ETH = Interface("eth0", 2, "10.0.0.1", "fe80::1")
 WLAN = Interface("wlan0", 3, "192.168.1.7", None)
+BRIDGE = Interface("docker0", 5, "172.17.0.1", "fe80::5")
 SIX = Interface("eth1", 4, None, "fe80::2")
 
 
@@ -86,3 +87,17 @@ def test_what_fails_is_said_once_and_tried_again(monkeypatch, caplog):
 def test_a_machine_with_ipv6_only_is_announced_with_an_address_that_browsers_can_use(bind, addresses):
     own = (Own("fd00::99", "eth1", lasts=False), Own("fd00::2", "eth1"))
     assert place(bind, (SIX,), own) == AnnouncedAddresses(addresses, (4,))
+
+
+@pytest.mark.parametrize(
+    ("present", "bind", "expected"),
+    [
+        ((BRIDGE, WLAN), "0.0.0.0", ("192.168.1.7",)),  # noqa: S104
+        ((BRIDGE, WLAN), "::", ("192.168.1.7",)),
+        ((BRIDGE,), "0.0.0.0", ("172.17.0.1",)),  # noqa: S104
+    ],
+)
+def test_the_bridge_of_an_engine_is_announced_only_without_another_network(present, bind, expected) -> None:
+    own = (Own("172.17.0.1", "docker0", inner=True), Own("192.168.1.7", "wlan0"))
+    where = place(bind, present, own)
+    assert (where.addresses, "172.17.0.1" in where.bound) == (expected, True)
