@@ -114,13 +114,23 @@ def is_interruptible(node: NodeRecord) -> bool | None:
     return value.lower() == "true"
 
 
+def is_unanswered(node: NodeRecord) -> bool:
+    """Return whether a failing metadata service leaves it unknown whether a node may be taken away."""
+    facts = node.profile.cloud
+    return bool(facts and facts.trouble) and value_of(node, cloud.INTERRUPTIBLE) is None
+
+
 def accepts_interruptible(constraints: Iterable[Constraint]) -> bool:
     """Return whether constraints decide about machines that may be taken away, or name one node."""
     return any(
-        label_of(constraint) == cloud.INTERRUPTIBLE
-        or (constraint.key in {"name", "id"} and constraint.equal and not constraint.value.endswith("*"))
+        label_of(constraint) == cloud.INTERRUPTIBLE or names_one_node(constraint)
         for constraint in constraints
     )
+
+
+def names_one_node(constraint: Constraint) -> bool:
+    """Return whether a constraint asks for one node, by its name or id."""
+    return constraint.key in {"name", "id"} and constraint.equal and not constraint.value.endswith("*")
 
 
 def explain(constraint: Constraint, node: NodeRecord) -> str | None:

@@ -73,9 +73,9 @@ def summarise(refused: Mapping[str, NodeRefusal]) -> str:
     names: dict[str, list[str]] = {}
     for name, refusal in sorted(refused.items()):
         names.setdefault(refusal.reason, []).append(name)
-    absent = {refusal.reason for refusal in refused.values() if refusal.filter == "state"}
+    late = {one.reason: {"state": 1, "constraints": 2}.get(one.filter, 0) for one in refused.values()}
     parts = []
-    for reason, nodes in sorted(names.items(), key=lambda one: (one[0] in absent, -len(one[1]), one[0])):
+    for reason, nodes in sorted(names.items(), key=lambda one: (late[one[0]], -len(one[1]), one[0])):
         told = ", ".join(nodes) if len(nodes) <= 3 else f"{nodes[0]}, {nodes[1]} and {len(nodes) - 2} others"
         parts.append(f"{told}: {reason}")
     return "; ".join(parts[:4]) + (f"; and {len(parts) - 4} more" if len(parts) > 4 else "")

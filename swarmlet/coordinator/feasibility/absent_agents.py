@@ -35,9 +35,13 @@ def with_features(facts: NodeFacts) -> NodeFacts:
 
 
 def at_best(facts: NodeFacts) -> NodeFacts:
-    """Return the facts of a node once it is ready and healthy, and its provider has answered."""
+    """Return the facts of a node once it is ready and healthy, and its provider answers with no notice."""
     return with_features(facts)._replace(
-        state=NodeState.READY, health=Health.OK, overdue=False, interruptible=bool(facts.interruptible)
+        state=NodeState.READY,
+        health=Health.OK,
+        overdue=False,
+        interruptible=bool(facts.interruptible),
+        noticed=False,
     )
 
 

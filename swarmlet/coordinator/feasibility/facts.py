@@ -6,7 +6,13 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from swarmlet.model.cloud import ZONE
-from swarmlet.model.constraints import Constraint, accepts_interruptible, is_interruptible, parse_constraint
+from swarmlet.model.constraints import (
+    Constraint,
+    accepts_interruptible,
+    is_interruptible,
+    is_unanswered,
+    parse_constraint,
+)
 from swarmlet.model.devices import Lent
 from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, network_rights
 from swarmlet.model.health import Health
@@ -161,6 +167,7 @@ class NodeFacts(NamedTuple):
         falters: Whether work lately did not start by a fault of the node.
         interruptible: Whether the node may be taken away; ``None`` while its provider has yet to tell.
         noticed: Whether the node's provider has announced that it takes it away.
+        unanswered: Whether the node's metadata service has failed to tell if it may be taken away.
     """
 
     state: NodeState
@@ -199,6 +206,7 @@ class NodeFacts(NamedTuple):
     old_engine: bool = False
     interruptible: bool | None = False
     noticed: bool = False
+    unanswered: bool = False
 
 
 def may_queue(spec: WorkloadSpec) -> bool:
@@ -306,6 +314,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         rights=tuple(right for right in ("host-network", "net-admin") if right in node.capabilities),
         interruptible=is_interruptible(node),
         noticed=bool(node.notice),
+        unanswered=is_unanswered(node),
     )
 
 

@@ -1,7 +1,7 @@
 """Filters nodes that cannot run a replica, each with a reason in plain words. Pure.
 
 Filters run in a fixed order, the most informative first, and the first refusal is the shown reason. The order
-is: the node's facts (:func:`barred`), the workload's constraints (:func:`unmet`), the node's free room
+is: the workload's constraints (:func:`unmet`), the node's facts (:func:`barred`), the node's free room
 (:func:`crowded`).
 
 A filter depends only on a workload's :class:`Demand` and a node's :class:`NodeFacts`. So one judgement
@@ -338,4 +338,4 @@ def crowded(demand: Demand, facts: NodeFacts, usage: Usage) -> NodeRefusal | Non
 
 def refuse(demand: Demand, node: NodeRecord, facts: NodeFacts, usage: Usage) -> NodeRefusal | None:
     """Return the first reason why one node cannot run a replica of ``demand``, or ``None`` when it can."""
-    return barred(demand, facts) or unmet(demand.constraints, node) or crowded(demand, facts, usage)
+    return unmet(demand.constraints, node) or barred(demand, facts) or crowded(demand, facts, usage)

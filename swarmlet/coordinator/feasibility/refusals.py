@@ -12,19 +12,23 @@ from swarmlet.coordinator.feasibility.groups import NodeRef
 #: Most reasons in a sentence, and most nodes that it names for one reason.
 _REASONS = 4
 _NAMES = 3
+#: The filters whose reasons end a sentence, in this order.
+_LATE = {"state": 1, "constraints": 2}
 
 
 class _Refusing(NamedTuple):
-    """Nodes that refuse for one reason: their number, the first of them, and whether they are absent."""
+    """Nodes that refuse for one reason: their number, the first of them, and the filter."""
 
     many: int = 0
     first: tuple[NodeRef, ...] = ()
-    absent: bool = False
+    filter: str = ""
 
-    def plus(self, many: int, first: Iterable[NodeRef], *, absent: bool) -> _Refusing:
-        return _Refusing(
-            self.many + many, tuple(nsmallest(_NAMES, (*self.first, *first))), self.absent or absent
-        )
+    @property
+    def absent(self) -> bool:
+        return self.filter == "state"
+
+    def plus(self, many: int, first: Iterable[NodeRef], filter_name: str) -> _Refusing:
+        return _Refusing(self.many + many, tuple(nsmallest(_NAMES, (*self.first, *first))), filter_name)
 
 
 class Refusals:
@@ -33,9 +37,11 @@ class Refusals:
     Args:
         known: Further refusals that do not change any more. Several objects may share them, so that their
             summary is computed once.
+        cause: A cause that no single node shows, with which the summary begins.
     """
 
-    def __init__(self, known: Refusals | None = None) -> None:
+    def __init__(self, known: Refusals | None = None, cause: str = "") -> None:
+        self._cause = cause
         self._inherited = known
         #: Groups of nodes with the same refusal, in the order of their names.
         self._groups: list[tuple[NodeRefusal, Sequence[NodeRef]]] = []
@@ -71,7 +77,8 @@ class Refusals:
     def summary(self) -> str:
         """Return in one sentence why no node fits, grouped by reason, the commonest first.
 
-        Reasons of absent nodes come last, because a smaller demand does not help there.
+        Reasons of absent nodes come last, because a smaller demand does not help there. Only nodes that the
+        constraints exclude follow them.
         """
         if self._summary[0] != len(self._groups):
             self._summary = len(self._groups), self._summarise()
@@ -86,28 +93,30 @@ class Refusals:
             for reason in (*order[: _REASONS + len(own_reasons)], *own_reasons)
             if reason in inherited
         }
-        for reason, (count, first, absent) in own_reasons.items():
-            merged[reason] = merged.get(reason, _Refusing()).plus(count, first, absent=absent)
+        for reason, (count, first, filter_name) in own_reasons.items():
+            merged[reason] = merged.get(reason, _Refusing()).plus(count, first, filter_name)
         if not merged:
             return "the cluster has no node"
         parts = [f"{_names(merged[reason])}: {reason}" for reason in _commonest(merged, _REASONS)]
         more = len(inherited) + sum(reason not in inherited for reason in own_reasons) - _REASONS
-        return "; ".join(parts) + (f"; and {more} more" if more > 0 else "")
+        return "; ".join(filter(None, (self._cause, *parts))) + (f"; and {more} more" if more > 0 else "")
 
     def by_reason(self) -> tuple[dict[str, _Refusing], list[str]]:
         """Return the refusing nodes by reason, and the reasons in the order of the summary."""
         if self._reasons[0] != len(self._groups):
             by_reason: dict[str, _Refusing] = {}
             for refusal, node_refs in self._groups:
-                nodes, absent = by_reason.get(refusal.reason, _Refusing()), refusal.filter == "state"
-                by_reason[refusal.reason] = nodes.plus(len(node_refs), node_refs[:_NAMES], absent=absent)
+                nodes = by_reason.get(refusal.reason, _Refusing())
+                by_reason[refusal.reason] = nodes.plus(len(node_refs), node_refs[:_NAMES], refusal.filter)
             self._reasons = len(self._groups), by_reason, _commonest(by_reason, len(by_reason))
         return self._reasons[1:]
 
 
 def _commonest(reasons: dict[str, _Refusing], count: int) -> list[str]:
     return nsmallest(
-        count, reasons, key=lambda reason: (reasons[reason].absent, -reasons[reason].many, reason)
+        count,
+        reasons,
+        key=lambda reason: (_LATE.get(reasons[reason].filter, 0), -reasons[reason].many, reason),
     )
 
 

@@ -114,7 +114,9 @@ class Candidates:
         self._queues: dict[str, _NodeQueue] = {}
         #: Groups in the heap whose best node is not looked up yet, each with the rest of its kind.
         self._pushed_groups: dict[str, tuple[Group, _Rest]] = {}
-        self.refused = Refusals(None if scope is None else scope.refused)
+        self.refused = Refusals(
+            None if scope is None else scope.refused, pool.missing_node(demand.constraints)
+        )
         #: Groups whose nodes are all refused.
         self._refused_groups: set[Group] = set()
         #: Result of the last placement, for nodes with the same facts and the same usage before it.
@@ -183,7 +185,7 @@ class Candidates:
             facts = facts._replace(availability=Availability.ACTIVE)
         if facts.interruptible is not False:  # somebody chose this node, or the volumes are there already
             facts = facts._replace(interruptible=False)
-        return barred(self._demand, facts) or unmet or crowded(self._demand, facts, usage)
+        return unmet or barred(self._demand, facts) or crowded(self._demand, facts, usage)
 
     def settle(self) -> None:
         """Record all placements in the pool. Call it last."""
@@ -199,7 +201,7 @@ class Candidates:
             full = dict.fromkeys(ranking.groups(), refusal)
         else:
             full = dict(ranking.full(self._demand))
-        sifts = bool(self._unmet) and refusal is None and not self._is_sifted
+        sifts = bool(self._unmet) and not self._is_sifted
         for group in ranking.groups() if sifts else full:
             self.judged += 1
             node_refs = self._nodes.node_refs(group)
@@ -272,7 +274,10 @@ class Candidates:
     def _push(self, node_ref: NodeRef, group: Group, usage: Usage) -> None:
         name, uid = node_ref
         same, load = self._replica_counts.get(uid, 0), self._pool.loads.of(uid)
-        parts = worth(group.facts, usage, self._demand.resources, same, load)
+        facts = group.facts
+        if facts.unanswered and self._demand.lasting:  # it may be a spot machine, so it is the last choice
+            facts = facts._replace(falters=True)
+        parts = worth(facts, usage, self._demand.resources, same, load)
         row = self._rows[uid] = Row(-sum(parts), name, uid, parts)
         heapq.heappush(self._heap, row)
 

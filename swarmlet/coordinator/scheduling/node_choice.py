@@ -6,14 +6,19 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.colocation import AppPlacement
+from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.scoring import shown
 from swarmlet.coordinator.scheduling.volume_affinity import why_not
-from swarmlet.coordinator.state.replicas import Replicas, is_live
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import HEARD_OF, Replicas, is_finishing, is_live
+from swarmlet.model.membership import Availability
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import PlacementView, RefusalView, ScoreView
 
 #: Most rows in each explanation.
@@ -43,6 +48,50 @@ def staying(workload: WorkloadRecord, replicas: Replicas) -> Counter[str]:
         record.node_uid
         for record in records
         if record is not None and is_live(record) and not record.stop and record.version == workload.version
+    )
+
+
+def without_other_node(cluster: ClusterState, pool: NodePool, workload: WorkloadRecord) -> dict[int, str]:
+    """Return the replicas that stay on a node with a notice because no other node fits, each with the reason.
+
+    A notice may come an hour ahead, or be withdrawn. Tasks, applications and work with volumes never stay.
+    """
+    spec, replicas = workload.spec, cluster.replicas(workload.workload_id)
+    if spec.volumes or spec.together or spec.mode in {Mode.BATCH, Mode.CRON}:
+        return {}
+    records = (replicas.latest.get(number) for number in sorted(replicas.unsettled))
+    noticed = [record for record in records if record and _may_stay(cluster, workload, record)]
+    if not noticed:
+        return {}
+    running = cluster.version(workload.workload_id, noticed[0].version).spec
+    candidates = Candidates(demand_of(running), pool, staying(workload, replicas))
+    # New copies that have a node count too, and replicas without a node get the free room first.
+    placed = sum(_is_placed(replicas.latest.get(number)) for number in workload.numbers)
+    needed = len(noticed) + workload.wanted - placed
+    lacking = sum(candidates.place_best(table=0) is None for _ in range(needed))
+    return {
+        record.replica: f"it runs on {cluster.nodes[record.node_uid].name} until another node fits:"
+        f" {candidates.refused.summary()}"
+        for record in noticed[:lacking]
+    }
+
+
+def _is_placed(record: AssignmentRecord | None) -> bool:
+    return record is not None and is_live(record) and not record.stop
+
+
+def _may_stay(cluster: ClusterState, workload: WorkloadRecord, record: AssignmentRecord) -> bool:
+    """Return whether a replica of a service has to leave its node only for a notice of interruption."""
+    node = cluster.nodes.get(record.node_uid)
+    return (
+        node is not None
+        and bool(node.notice)
+        and node.state in HEARD_OF
+        and node.availability is not Availability.DRAINING
+        and record.replica in workload.numbers
+        and record.replica not in workload.rollout.kept
+        and _is_placed(record)
+        and not is_finishing(record, workload.spec)
     )
 
 

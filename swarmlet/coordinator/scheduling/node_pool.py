@@ -19,7 +19,7 @@ from swarmlet.coordinator.feasibility.groups import Group, Groups, NodeRef
 from swarmlet.coordinator.feasibility.loads import Loads
 from swarmlet.coordinator.feasibility.refusals import Refusals
 from swarmlet.coordinator.scheduling.ranking import Ranking
-from swarmlet.model.constraints import Constraint
+from swarmlet.model.constraints import Constraint, names_one_node
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.workload import NO_PORTS, Resources
 
@@ -162,6 +162,14 @@ class NodePool:
         """Return the nodes that do not meet all of these constraints, each with the first that fails."""
         return self._conditions.unmet(constraints)
 
+    def missing_node(self, constraints: tuple[Constraint, ...]) -> str:
+        """Return a sentence if a constraint names a node that is no member, else an empty text."""
+        for constraint in filter(names_one_node, constraints):
+            failing = self.unmet((constraint,))
+            if not any(self.find(uid) for uid in self._nodes.keys() - failing.keys()):
+                return f"no node has the {constraint.key} {constraint.value}"
+        return ""
+
     def topology(self, labels: tuple[str, ...]) -> Topology:
         """Return the domains of the nodes by some labels."""
         return self._conditions.topology(labels)
@@ -270,7 +278,7 @@ def _new_scope(demand: Demand, pool: NodePool) -> EligibleNodes:
         node_refs: defaultdict[NodeRefusal | None, list[NodeRef]] = defaultdict(list)
         for group in ranking.groups():
             for node_ref in pool.node_refs(group):
-                reason = refusal or unmet.get(node_ref.node_uid)
+                reason = unmet.get(node_ref.node_uid) or refusal
                 node_refs[reason].append(node_ref)
                 if reason is None:
                     groups.put(node_ref, group.facts, group.usage)

@@ -19,6 +19,7 @@ from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.cloud import INTERRUPTIBLE
+from swarmlet.model.cloud import LABELS as CLOUD_LABELS
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
@@ -45,7 +46,7 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
     may_be_tied = workload.spec.volumes or workload.spec.together or workload.rollout.moved
     homes = (home_of(cluster, workload, replica) for replica in (workload.numbers if may_be_tied else ()))
-    if any(home is not None and home.state is not NodeState.READY for home in homes):
+    if any(home is not None and (home.state is not NodeState.READY or home.notice) for home in homes):
         return Prospect(WaitsFor.NODE)
     demand, waits_for = demand_of(workload.spec), WaitsFor.CHANGE
     for facts, groups in cluster.groups.kinds():
@@ -177,6 +178,7 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
         or _label_remedy(cluster, demand)
         or _size_remedy(cluster, demand)
         or _class_remedy(cluster, demand)
+        or _machine_remedy(cluster, demand)
     )
 
 
@@ -213,11 +215,25 @@ def _label_remedy(cluster: ClusterState, demand: Demand) -> str:
 
 
 def _label_change(constraint: Constraint) -> str:
-    """Return the change of a label that meets a constraint; an empty text where no label can."""
+    """Return the change of a label that meets a constraint; an empty text where no true label can."""
     key = label_of(constraint)
-    if not re.search(LABEL_KEY, key) or not re.search(LABEL_VALUE, constraint.value):
+    if key in CLOUD_LABELS or not re.search(LABEL_KEY, key) or not re.search(LABEL_VALUE, constraint.value):
         return ""
     return f"{key}={constraint.value}" if constraint.equal else f"{key}-"
+
+
+def _machine_remedy(cluster: ClusterState, demand: Demand) -> str:
+    """Return the advice for constraints on the facts of a cloud, which only a node itself can report."""
+    wanted = tuple(constraint for constraint in demand.constraints if label_of(constraint) in CLOUD_LABELS)
+    if not wanted:
+        return ""
+    advice = f"add a machine with {' and '.join(constraint.text for constraint in wanted)}"
+    others = demand._replace(constraints=tuple(other for other in demand.constraints if other not in wanted))
+    for facts, groups in _ready_first(cluster):
+        if facts.interruptible is None or facts.unanswered:
+            for node in _nodes_meeting(cluster, others, groups):
+                return f"{advice}, or wait until the metadata service of {node.name} answers"
+    return advice
 
 
 def _size_remedy(cluster: ClusterState, demand: Demand) -> str:

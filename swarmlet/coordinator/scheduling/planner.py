@@ -15,6 +15,7 @@ excludes the nodes that cannot run it, and :mod:`.scoring` ranks the others. Law
 * no replica is placed while the newest copy of one of its volumes is lost (``state/lost_volumes.py``);
 * a replica of a sidecar is placed only beside that of its main workload (:mod:`.sidecars`);
 * a cron workload that its node runs without the cluster stays there until the node is removed;
+* a service stays on a node with a notice of interruption while no other node fits;
 * while reassignment is suspended (N6) no replica is declared lost and no lost replica is placed again.
 
 The node restarts a replica that ended; the scheduler places only lost and moved replicas again, and those of
@@ -46,6 +47,7 @@ from swarmlet.coordinator.scheduling.node_choice import (
     choose_seat,
     staying,
     view_of,
+    without_other_node,
 )
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.plan_order import Turns
@@ -293,9 +295,10 @@ class _Planner:
         new = replicas.unsettled.difference(replicas.latest, alone).intersection(replicas.numbers)
         homeless = dict.fromkeys(new, Step.PLACE)
         waiting = [why for number in alone if (why := sidecars.why_waiting(self._cluster, workload, number))]
+        stranded = without_other_node(self._cluster, self.pool, workload)
         exchange = workload.changing or bool(workload.rollout.kept) or workload.rollout.waits
         self.judged += len(replicas.unsettled)
-        for replica in sorted(alone.union(replicas.unsettled - new)):
+        for replica in sorted(alone.union(replicas.unsettled - new).difference(stranded)):
             record = replicas.latest.get(replica)
             if replica not in replicas.numbers or replica in alone:
                 if record is not None:
@@ -320,8 +323,8 @@ class _Planner:
         waiting += reasons.values()
         self._successors.hold(workload, placed=homeless.keys() - reasons.keys())
         if exchange:
-            self._advance_rollout(workload, replicas, reasons, crowded=bool(waiting))
-        return _combined_reason(waiting, workload.wanted)
+            self._advance_rollout(workload, replicas, reasons, crowded=bool(waiting), stranded=stranded)
+        return _combined_reason([*waiting, *stranded.values()], workload.wanted)
 
     def _next_step(
         self,
@@ -388,12 +391,20 @@ class _Planner:
         self._place.append(Place(new_id, workload.workload_id, replica, epoch, node_uid, version))
 
     def _advance_rollout(
-        self, workload: WorkloadRecord, replicas: Replicas, homeless: Mapping[int, str], *, crowded: bool
+        self,
+        workload: WorkloadRecord,
+        replicas: Replicas,
+        homeless: Mapping[int, str],
+        *,
+        crowded: bool,
+        stranded: Iterable[int] = (),
     ) -> None:
         """Plan the next step of an update or a move; ``crowded`` when a replica waits."""
         cluster = self._cluster
         self.judged += len(replicas.numbers)
-        observed = self._successors.observed(workload)._replace(homeless=homeless, crowded=crowded)
+        observed = self._successors.observed(workload)._replace(
+            homeless=homeless, crowded=crowded, stranded=frozenset(stranded)
+        )
         step = advance(workload, cluster.next_version(workload.workload_id), observed)
         if step.rollout is not None and not step.rollout.active:
             replicas.seen.clear()

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.errors import Code
-from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -154,4 +154,5 @@ def is_same_home(before: NodeRecord | None, after: NodeRecord) -> bool:
 
 
 def _home_state(node: NodeRecord) -> tuple[bool, ...]:
-    return node.state in PAST, node.state is NodeState.DOWN, node.is_draining, bool(node.notice)
+    is_drained = node.availability is Availability.DRAINING
+    return node.state in PAST, node.state is NodeState.DOWN, is_drained, bool(node.notice)

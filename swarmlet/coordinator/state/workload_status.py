@@ -170,6 +170,14 @@ def _incomplete(workload: WorkloadRecord, states: list[AssignmentState]) -> Work
     return WorkloadState.PENDING if workload.pending_reason else WorkloadState.STARTING
 
 
+def _stays(
+    workload: WorkloadRecord, current: list[AssignmentRecord], nodes: Mapping[str, NodeRecord]
+) -> bool:
+    """Return whether a replica runs on a node with a notice of interruption while it waits for another."""
+    homes = (nodes.get(record.node_uid) for record in current if is_live(record))
+    return bool(workload.pending_reason) and any(home is not None and home.notice for home in homes)
+
+
 def _reason(
     workload: WorkloadRecord,
     state: WorkloadState,
@@ -177,7 +185,7 @@ def _reason(
     nodes: Mapping[str, NodeRecord],
     failing: Collection[str],
 ) -> str:
-    if state is WorkloadState.PENDING or LOST in workload.pending_reason:
+    if state is WorkloadState.PENDING or LOST in workload.pending_reason or _stays(workload, current, nodes):
         return workload.pending_reason
     failed = next((record for record in current if record.state is AssignmentState.FAILED), None)
     if failed is not None:

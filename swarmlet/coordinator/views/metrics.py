@@ -261,7 +261,10 @@ class Tally:
         self.down += is_down(row, current, nodes)
         self.failed_updates += has_failed_update(row)
         if waits_for is not None:
-            self._add_waiting(row, current, waits_for)
+            # A replica that stays on a node with a notice needs another node all the same.
+            noticed = {uid for record in current if (uid := record.node_uid) in nodes and nodes[uid].notice}
+            placed = [record for record in current if record.node_uid not in noticed or not is_live(record)]
+            self._add_waiting(row, placed, waits_for)
 
     def _add_waiting(
         self, row: WorkloadRecord, current: Sequence[AssignmentRecord], waits_for: WaitsFor

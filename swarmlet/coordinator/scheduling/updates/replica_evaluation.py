@@ -74,6 +74,7 @@ class Now(NamedTuple):
         has_data: Whether a replica may migrate data when it starts, its own or that of its application.
         served_ms: Since when the workloads that this one depends on are healthy; ``None`` while one is not.
         sidecars: For each replica that has sidecars, the one that an update waits for longest.
+        stranded: The replicas that stay on a node with a notice of interruption, because no other node fits.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -88,6 +89,7 @@ class Now(NamedTuple):
     has_data: bool = False
     served_ms: int | None = 0
     sidecars: Mapping[int, Sidecar] = {}
+    stranded: frozenset[int] = frozenset()
 
 
 class Copy(NamedTuple):
@@ -123,7 +125,7 @@ class Copy(NamedTuple):
 def copies_of(workload: WorkloadRecord, observed: Now) -> list[Copy]:
     """Return all replicas, evaluated; only those that changed since the last step are evaluated again."""
     rollout, seen = workload.rollout, {} if observed.seen is None else observed.seen
-    context = workload.version, rollout.phase in EXCHANGING, rollout.leaving, rollout.kept
+    context = workload.version, rollout.phase in EXCHANGING, rollout.leaving, rollout.kept, observed.stranded
     if seen.get(_CONTEXT) != context:
         seen.clear()
         seen[_CONTEXT] = context
@@ -149,7 +151,9 @@ def _evaluated(workload: WorkloadRecord, copy: Copy, observed: Now) -> Copy:
     since_ms = record.healthy_ms or (record.state_since_ms if spec.health is None else None)
     if is_cron:
         since_ms = record.created_ms  # its runs come and go
-    drained = is_drained(copy.node) and copy.number not in rollout.kept
+    drained = (
+        is_drained(copy.node) and copy.number not in rollout.kept and copy.number not in observed.stranded
+    )
     outdated = record.version != workload.version and rollout.phase in EXCHANGING
     moves = copy.number in rollout.leaving or (drained and not outdated)
     is_checked = rollout.image_check and rollout.phase in EXCHANGING and record.version == rollout.newest

@@ -17,13 +17,19 @@ from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
+from swarmlet.coordinator.scheduling.planner import plan
+from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.views.metrics import Tally
 from swarmlet.model.cloud import ZONE, Cloud
 from swarmlet.model.features import VOTES
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WaitsFor
+from swarmlet.model.workload import Resources, RestartPolicy
+from tests.fakes.judging import apply
 from tests.fakes.records import assignment, node, profile, spec, workload
 from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide
 
@@ -165,3 +171,96 @@ def test_a_node_that_a_tied_replica_has_filled_is_no_candidate_any_more(other_zo
     assert candidates.place_best(table=2).name == "a"
     assert candidates.place_on("uid-b").name == "b"
     assert candidates.place_best(table=2) is None
+
+
+def settle(made: ClusterState, now_ms: int = 1000) -> list[str]:
+    """Plan what has changed while the nodes obey at once; return the nodes of the replicas."""
+    for step in range(12):
+        context = PlanContext(now_ms + step * 20_000)
+        dirty = {*made.take_dirty_workloads(), *made.rolling}
+        dirty.update(name for name, row in made.workloads.items() if len(row.numbers) > row.wanted)
+        apply(made, plan(made, dirty, context, made.take_changed_nodes()))
+        for record in filter(is_live, list(made.assignments.values())):
+            state = AssignmentState.STOPPED if record.stop else AssignmentState.RUNNING
+            made.put_assignment(replace(record, state=state))
+    return sorted(made.nodes[one.node_uid].name for one in made.assignments.values() if is_live(one))
+
+
+def noticed_service(**given) -> ClusterState:
+    row = workload(restart=RestartPolicy.ALWAYS, constraints=("cloud.zone==c",), **given)
+    running = [assignment(replica=n, node_uid="uid-a", state=AssignmentState.RUNNING) for n in row.numbers]
+    return cluster([machine("a", "c", notice="it goes"), machine("b")], [row], running)
+
+
+@pytest.mark.parametrize("given", [{}, {"port": 8000}, {"mode": Mode.SINGLETON}, {"replicas": 3}])
+def test_a_service_outlasts_a_notice_until_another_node_fits(given) -> None:
+    made = noticed_service(**given)
+    count = made.workloads["w"].wanted
+    assert (settle(made), len(made.assignments)) == (["a"] * count, count)
+    assert "it runs on a until another node fits: a: its provider takes" in made.workloads["w"].pending_reason
+    made.put_features("uid-c", made.features["uid-a"])
+    made.put_node(machine("c", "c"))
+    assert (settle(made, 3_600_000), made.workloads["w"].pending_reason) == (["c"] * count, "")
+
+
+def test_a_service_that_stayed_is_untouched_by_the_withdrawal_and_leaves_for_a_drain() -> None:
+    made = noticed_service()
+    settle(made)
+    made.put_node(machine("a", "c"))
+    assert (settle(made), len(made.assignments), made.workloads["w"].pending_reason) == (["a"], 1, "")
+    made.put_node(machine("a", "c", notice="it goes"))
+    assert settle(made) == ["a"]
+    made.put_node(machine("a", "c", notice="it goes", availability=Availability.DRAINING))
+    assert settle(made) == []
+
+
+def test_only_as_many_replicas_leave_for_a_notice_as_fit_elsewhere() -> None:
+    made = noticed_service(replicas=2, resources=Resources(cpu=1))
+    made.put_node(machine("b", "c", limits={"cpu_cores": 1}))
+    assert settle(made) == ["a", "b"]
+
+
+def test_a_replica_with_volumes_stops_for_a_notice_and_waits_for_its_node() -> None:
+    made = noticed_service(volumes=DATA)
+    made.put_node(machine("b", "c"))
+    assert settle(made) == []
+    assert prospect_of(made, made.workloads["w"]).waits_for is WaitsFor.NODE
+
+
+def test_a_service_that_stays_counts_as_waiting_for_a_node() -> None:
+    made, tally = noticed_service(), Tally()
+    settle(made)
+    row = made.workloads["w"]
+    tally.add_workload(row, made.latest("w"), made.nodes, prospect_of(made, row).waits_for)
+    assert (tally.unplaced[WaitsFor.NODE], tally.unplaced[WaitsFor.CHANGE]) == (1, 0)
+
+
+def unanswered(name: str):
+    return node(name, profile=replace(profile(name), cloud=Cloud("aws", trouble="it hangs")))
+
+
+def test_volumes_go_last_to_a_machine_that_does_not_know_whether_it_stays() -> None:
+    nodes = [unanswered("a"), machine("b")]
+    assert placed(cluster(nodes, [workload(volumes=DATA, replicas=3)])) == ["b"] * 3
+    assert placed(cluster(nodes, [workload(replicas=2)])) == ["a", "b"]
+
+
+@pytest.mark.parametrize("constraint", ["cloud.zone==c", "cloud.interruptible==true", f"{ZONE}==c"])
+def test_the_advice_for_a_fact_of_a_cloud_is_never_a_label(constraint: str) -> None:
+    row, advice = workload(constraints=(constraint,)), f"add a machine with {constraint}"
+    assert prospect_of(cluster([machine("a"), node("b")], [row]), row).remedy == advice
+    remedy = prospect_of(cluster([machine("a"), unanswered("b")], [row]), row).remedy
+    assert remedy == f"{advice}, or wait until the metadata service of b answers"
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [("gone", "no node has the name gone; "), ("z", "z: an administrator has cordoned it; ")],
+)
+def test_the_reason_begins_with_the_node_that_a_workload_names(name: str, reason: str) -> None:
+    nodes = [machine(f"a{number}", notice="it goes") for number in range(6)]
+    nodes += [machine("z", availability=Availability.CORDONED), machine("gone", state=NodeState.REVOKED)]
+    rows = [workload(f"w{number}", constraints=(f"name=={name}",)) for number in range(6)]
+    (only,) = set(decide(cluster(nodes, rows)).pending.values())
+    assert only.startswith(reason)
+    assert "takes it away" not in only
