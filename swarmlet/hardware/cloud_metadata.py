@@ -30,6 +30,8 @@ STEADY_S: Final = 15.0
 MOST_PAUSE_S: Final = 300.0
 #: Seconds before each repeat of a request that exceeded the service's rate; Azure answers five a second.
 BUSY_S: Final = (1.0, 2.0)
+#: Failed requests for notices in a row that are reported; one fails whenever a session ends.
+MOST_FAILURES: Final = 3
 _MOST_BYTES: Final = 256 * 1024
 _GARBAGE: Final = "answers in an unknown form"
 
@@ -47,6 +49,7 @@ class MetadataService:
         self._facts: Answers = {}
         self._token: dict[str, str] | None = None
         self._warm_up_s = self._provider.warm_up_s
+        self._failures = 0
         self.cloud = Cloud(provider)
 
     async def follow(self, on_changed: Callable[[Cloud], None]) -> None:
@@ -66,19 +69,22 @@ class MetadataService:
             await asyncio.sleep(pause_s if before.instance_id or not self._facts else 0)
 
     async def ask(self) -> Cloud:
-        """Ask for the facts, or once they are known for a notice; a failure to get one changes nothing."""
+        """Ask for the facts, or once they are known for a notice; a failure keeps facts and notice."""
         try:
             if self._facts:
                 answers = await self._read(self._provider.notices, self._warm_up_s)
                 self._warm_up_s = 0
-                self.cloud = replace(self.cloud, notice=self._provider.notice({**self._facts, **answers}))
+                notice = self._provider.notice({**self._facts, **answers})
+                self.cloud = replace(self.cloud, notice=notice, trouble="")
             else:
                 answers = await self._read(self._provider.facts)
                 self.cloud, self._facts = facts_of(self._provider, answers), answers
+            self._failures = 0
         except (_NoAnswerError, ValueError, DecodeError, RecursionError) as failure:
             self._token = None
             why = f"the metadata service {failure if isinstance(failure, _NoAnswerError) else _GARBAGE}"
-            if self._facts:
+            self._failures += 1
+            if self._facts and self._failures < MOST_FAILURES:
                 _log.debug("%s", why)
             else:
                 self.cloud = replace(self.cloud, trouble=why)
@@ -135,7 +141,9 @@ class MetadataService:
 
 
 def _log_change(before: Cloud, after: Cloud) -> None:
-    if after.trouble:
+    if after.trouble and after.instance_id:
+        _log.warning("this node sees no notice of interruption: %s", after.trouble)
+    elif after.trouble:
         _log.warning("this node works without the facts of its cloud: %s", after.trouble)
     elif after.notice:
         _log.warning("this node is drained: %s", after.notice)

@@ -43,7 +43,7 @@ class Cloud(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         instance_id: The provider's id of the machine.
         interruptible: Whether the provider may take the machine away, as a spot machine.
         notice: The provider's announcement that it takes the machine away.
-        trouble: Why the metadata service did not tell the facts.
+        trouble: Why the metadata service did not tell the facts, or no longer answers about notices.
     """
 
     provider: _Fact

@@ -27,6 +27,7 @@ class Ailment(enum.StrEnum):
     VOLTAGE = "low-voltage"
     HOT = "hot"
     NEARLY_FULL = "disk-nearly-full"
+    NO_METADATA = "no-metadata"
     METERED = "metered"
 
 
@@ -89,6 +90,10 @@ MEANINGS = {
         "its processor is so hot that it slows down", "cool it, or give it less work", leaves_s=600
     ),
     Ailment.NEARLY_FULL: Meaning("its disk is nearly full", "free some space there"),
+    Ailment.NO_METADATA: Meaning(
+        "its cloud's metadata service fails, and it would miss a notice of interruption",
+        "let the agent reach that service; if the machine is in no cloud, set SWARM_CLOUD=off",
+    ),
     Ailment.METERED: Meaning(
         "its connection is metered", "if it is not, set SWARM_METERED=no on the node", healthy=True
     ),

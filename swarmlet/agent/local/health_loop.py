@@ -65,7 +65,13 @@ class HealthLoop:
     def ailments(self) -> tuple[str, ...]:
         """The ailments of this device, as the coordinator receives them."""
         workloads = self._parts.workloads
-        return ailments_of(self._verdict, records=workloads.records, starts=not workloads.start_fault)
+        ailments = ailments_of(self._verdict, records=workloads.records, starts=not workloads.start_fault)
+        return (*ailments, str(Ailment.NO_METADATA)) if self._cloud_trouble else ailments
+
+    @property
+    def _cloud_trouble(self) -> str:
+        cloud = self._parts.node.profile.cloud
+        return cloud.trouble if cloud else ""
 
     async def run(self) -> None:
         """Measure at every interval until cancelled."""
@@ -118,6 +124,9 @@ class HealthLoop:
         trouble = self._parts.workloads.trouble() or self._parts.workloads.start_fault or None
         health = Health.OK if trouble is None else Health.DEGRADED
         self._report("workloads", health, trouble or "", "")
+        if self._parts.node.profile.cloud:
+            why = self._cloud_trouble
+            self._report("cloud", Health.DEGRADED if why else Health.OK, why, "")
         health, why, next_step = self._parts.connection_status.health()
         if self._report("cluster", health, why, next_step):
             name = self._parts.node.credentials.memory.name

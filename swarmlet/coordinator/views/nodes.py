@@ -60,7 +60,9 @@ def _report_of(
     ailments = () if reading is None else current(reported, reading.health, reading.disk_free)
     low_data = _LOW_DATA if LONG_LEASE in node.labels and node.state is NodeState.READY else ""
     mesh = None if peers is None or LONG_LEASE in node.labels else _mesh_view(node, peers)
-    of_cloud = (node.notice or node.profile.cloud.trouble) if node.profile.cloud else ""
+    of_cloud = (
+        "; ".join(filter(None, (node.notice, node.profile.cloud.trouble))) if node.profile.cloud else ""
+    )
     if twice is not None:
         reason = two_speak(twice)
     elif ailments or low_data or of_cloud or (mesh is not None and mesh.note):

@@ -106,6 +106,18 @@ def test_a_notice_comes_outlasts_faults_and_is_withdrawn(provider: str) -> None:
         assert ask(service) == facts
 
 
+def test_a_service_that_breaks_later_is_reported_until_it_recovers() -> None:
+    with MetadataStandIn("aws", spot=True) as stand_in:
+        service = MetadataService("aws", stand_in.address)
+        facts = ask(service)
+        broken = msgspec.structs.replace(facts, trouble="the metadata service answers with status 503")
+        for _ in range(2):
+            stand_in.fault = "error"
+            assert [ask(service) for _ in range(4)] == [facts, facts, broken, broken]
+            stand_in.fault = ""
+            assert ask(service) == facts
+
+
 def test_azure_answers_five_requests_a_second_so_the_sixth_is_repeated(monkeypatch) -> None:
     with MetadataStandIn("azure", zone="b", spot=True) as stand_in:
         stand_in.rate_s = float("inf")
