@@ -328,7 +328,8 @@ class Code:
     GROUP_FULL: Final = _entry(
         "SWL-129", RefusedError, Exit.FAILED,
         "the token {jti} admits {max_uses} node(s) at a time, and has as many",
-        "this machine is no node yet; its service tries again", _MINT + " --ephemeral --uses N",
+        "this machine is no node yet; its service tries again, if the agent runs as one",
+        _MINT + " --ephemeral --uses N",
     )
     # ---- 2xx network and trust
     UNREACHABLE: Final = _entry(

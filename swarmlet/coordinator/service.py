@@ -199,7 +199,9 @@ class Coordinator:
         if group is not None:
             self._members.grants.older_coordinator = partial(group.older_than, LONG_LEASES_FORM)
         mesh = MeshTerms(config.directory, snapshot.cluster.cluster_id, config.gossip_ms)
-        peers = Peers(self._members.connections_by_node, self._connection)
+        peers = Peers(
+            self._members.connections_by_node, self._connection, lambda uid: cluster.nodes[uid].state_reason
+        )
         self._hub = hub = Hub(engine, mesh, clock, tasks, peers, state_writer.apply)
         self._members.on_removed(hub.removed)
         state_writer.on_changed(hub.changed)

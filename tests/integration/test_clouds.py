@@ -95,6 +95,30 @@ def test_a_node_works_while_its_metadata_service_hangs(fleet: Fleet) -> None:
     eventually(lambda: fleet.node("one")["labels"].get("cloud.type") == "e2-medium", "the facts")
 
 
+def test_a_metadata_service_that_breaks_later_is_a_problem_until_it_recovers(fleet: Fleet) -> None:
+    fleet.machine("one", spot=True)
+    fleet.services["one"].fault = "error"
+    eventually(lambda: "ready,no-metadata" in fleet.stratoswarm_ok("nodes", "ls"), "the ailment", 40)
+    assert "answers with status 503" in fleet.node("one")["reason"]
+    assert "metadata service fails" in fleet.stratoswarm("problems").stdout
+    fleet.services["one"].fault = ""
+    eventually(lambda: "metadata" not in fleet.stratoswarm_ok("nodes", "ls", "-o", "wide"), "the recovery")
+
+
+def test_a_service_without_another_node_outlasts_a_notice(fleet: Fleet) -> None:
+    fleet.machine("one", spot=True)
+    fleet.stratoswarm_ok("run", "--name", "only", "--restart", "always", "--", "sleep", "600")
+    fleet.services["one"].has_notice = True
+    eventually(lambda: "until another node fits" in fleet.stratoswarm_ok("why", "only"), "the reason")
+    assert fleet.running_on("only") == ["one"]
+    assert fleet.metric('stratoswarm_waiting_replicas{waits_for="node"}') == 1
+    assert "AWS terminates this spot machine" in fleet.stratoswarm("nodes", "uncordon", "one").stderr
+    fleet.machine("two")
+    eventually(lambda: fleet.running_on("only") == ["two"], "the move", 40)
+    fleet.stratoswarm_ok("nodes", "rm", "one")
+    assert "removed by" in fleet.stratoswarm_ok("events")
+
+
 def test_a_notice_moves_the_work_and_its_withdrawal_opens_the_node_again(fleet: Fleet) -> None:
     fleet.machine("a1", "azure", spot=True)
     fleet.machine("a2", "azure")

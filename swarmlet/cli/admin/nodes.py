@@ -360,7 +360,9 @@ def set_availability(args: argparse.Namespace, api: Api, render: Renderer) -> Ex
         request = AvailabilityRequest(availability=args.wanted, leave_volumes=args.leave_volumes)
         node = api.nodes.set_availability(name, request)
         render.out(node.name)
-        render.say(f"{node.name} is {node.availability}")
+        notice = node.profile.cloud.notice if node.profile.cloud else ""
+        why = f"; it has a notice of interruption: {notice}" if notice else ""
+        render.say(f"{node.name} is {node.availability}{why}")
         if args.wanted is Availability.DRAINING and (unfinished := _unfinished_work(api, node)):
             render.say(f"these go on there until their task or run has ended: {', '.join(unfinished)}")
 

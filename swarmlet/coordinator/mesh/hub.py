@@ -89,6 +89,8 @@ class Peers(NamedTuple):
 
     speaking: Callable[[], Mapping[str, Peer]]
     connection: Callable[[int], Peer | None]
+    #: Returns the reason for the state of a node.
+    reason: Callable[[str], str]
 
 
 class Hub:
@@ -122,6 +124,8 @@ class Hub:
         #: Recorded removals, and removals that members reported and that are not recorded yet.
         self._removed_nodes: set[str] = set()
         self._unrecorded: set[str] = set()
+        #: Removals whose events wait until the cluster state has their reasons.
+        self._unlisted: dict[str, str] = {}
         self.happenings = Happenings(clock.wall_ms())
         #: Reasons why the mesh is off or limited, for users.
         self.notes: tuple[str, ...] = ()
@@ -336,6 +340,10 @@ class Hub:
     def changed(self, command: AnyCommand, result: Result) -> None:
         """Handle recorded changes of nodes' states."""
         self._removed_nodes.difference_update(result.gone_nodes)
+        for node_uid in result.nodes if self._unlisted else ():
+            if what := self._unlisted.pop(node_uid, ""):
+                reason = self._peers.reason(node_uid)
+                self.happenings.add(self._clock.wall_ms(), "lease", what, node_uid, reason)
         if isinstance(command, NodeTransition):
             self.became(command.node_uid, command.state, command.reason)
         elif isinstance(command, SuspectNodes):
@@ -365,8 +373,7 @@ class Hub:
     def removed(self, removed: list[str], left: bool) -> None:
         """Declare removed nodes, and begin an epoch that excludes them (G4)."""
         self._removed_nodes.update(removed)
-        for node_uid in removed:
-            self.happenings.add(self._clock.wall_ms(), "lease", "left" if left else "revoked", node_uid)
+        self._unlisted.update(dict.fromkeys(removed, "left" if left else "revoked"))
         if self._authority is None:
             return
         for node_uid in removed:

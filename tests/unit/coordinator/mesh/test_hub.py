@@ -12,7 +12,7 @@ from swarmlet import _native
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.mesh import hub as module
 from swarmlet.coordinator.mesh.hub import AFTER_REMOVAL, Hub, Peers, Terms, epoch_after, reached_at
-from swarmlet.coordinator.store.commands import SuspectNodes
+from swarmlet.coordinator.store.commands import ExpireNodes, SuspectNodes
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import SwarmletError
 from swarmlet.link.events import Gossip
@@ -38,7 +38,7 @@ async def lead(tmp_path, *, probe_ms: int | None = 1000, endpoint: str = "127.0.
     engine = _native.Engine()
     tasks = asyncio.TaskGroup()
     async with tasks:
-        peers = Peers(dict, lambda _: None)
+        peers = Peers(dict, lambda _: None, lambda _: "it stayed away")
         hub = Hub(engine, Terms(tmp_path, CLUSTER, probe_ms), SystemClock(), tasks, peers, apply)
         hub.begin(endpoint, "127.0.0.1")
         try:
@@ -115,6 +115,17 @@ async def test_removals_that_members_remember_are_recorded_together_and_once(tmp
         tell(hub, 1)
     ends = [[one[-1] for one in gone] for gone in recorded]
     assert ends == [["1", "2"]]
+
+
+async def test_the_event_of_a_removal_has_its_reason(tmp_path):
+    uid = "00000000-0000-0000-0000-000000000003"
+    async for hub in lead(tmp_path):
+        hub.removed([uid], left=False)
+        for _ in range(2):
+            hub.changed(ExpireNodes(at_ms=1, actor="test", nodes=(uid,)), Result(nodes=(uid,)))
+        assert [(one.what, one.detail) for one in hub.happenings.after(0, 9)] == [
+            ("revoked", "it stayed away")
+        ]
 
 
 async def test_a_damaged_root_key_costs_the_mesh_and_is_said(tmp_path):
