@@ -36,6 +36,10 @@ async def serve(reader, writer):
             await asyncio.gather(copy(reader, other[1]), copy(other[0], writer))
         elif verb == "get":
             writer.write(os.environ.get(word, "").encode())
+        elif verb == "break":
+            writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\\1" + bytes(7))
+            writer.write(b"part ")
+            await reader.read(1)
         elif verb == "sum":
             writer.write(hashlib.sha256(await reader.read()).digest())
         else:
@@ -119,6 +123,25 @@ def test_one_half_of_a_connection_goes_on_after_the_other_has_ended(cluster: Hom
     assert ask(cluster, b"to %s\nsum\n%s" % (service, data)) == hashlib.sha256(data).digest()
 
 
+@pytest.mark.parametrize("service", [b"GATE", b"STORE", b"NEAR"])
+def test_a_caller_does_not_take_an_answer_that_breaks_off_for_the_whole(
+    cluster: Home, service: bytes
+) -> None:
+    with connect(cluster, b"to %s\nbreak\n" % service) as connection, connection.makefile("rb") as answer:
+        assert answer.read(5) == b"part "
+        connection.sendall(b"!")
+        assert answer.read(16) == b"Connection reset"
+
+
+@pytest.mark.parametrize("machine", ["pi", "desk"])
+def test_a_visitor_does_not_either(cluster: Home, machine: str) -> None:
+    with connect(cluster, b"break\n", machine) as connection:
+        assert connection.recv(5) == b"part "
+        connection.sendall(b"!")
+        with pytest.raises(ConnectionResetError):
+            connection.recv(1)
+
+
 def test_more_connections_than_other_streams_pass_between_two_nodes_at_a_time(cluster: Home) -> None:
     with contextlib.ExitStack() as stack:
         connections = [stack.enter_context(connect(cluster, b"to STORE\necho\n!")) for _ in range(400)]
@@ -193,5 +216,5 @@ def test_direct_connections_outlive_the_coordinator_and_end_with_the_removal_of_
         assert lasting.recv(1) == b"2"
         cluster.desk.mute(cluster.host("nas"))  # which never hears of its removal
         cluster.stratoswarm_ok("nodes", "rm", "nas")
-        assert lasting.recv(1) == b""
+        assert lasting.recv(16) == b"Connection reset"
     eventually(lambda: node_of(cluster, "NEAR") == "Connection refused", "the address shut")

@@ -125,14 +125,14 @@ def test_a_sender_that_is_held_back_learns_that_its_reader_is_gone(splicer) -> N
         assert (ended(splicer), rest(sender)) == ([7], (b"", "reset"))
 
 
-def test_all_connections_end_with_their_splicer() -> None:
+def test_all_connections_are_reset_with_their_splicer() -> None:
     splicer = _native.Splicer()
     (left, one), (right, other) = connection(), connection()
     with left, right:
         with one, other:
             splicer.add(0, one.fileno(), other.fileno())
         del splicer
-        assert rest(left)[0] == rest(right)[0] == b""
+        assert rest(left) == rest(right) == (b"", "reset")
 
 
 def test_a_descriptor_that_is_none_is_refused(splicer) -> None:

@@ -20,6 +20,7 @@ mod mailbox;
 mod meshing;
 mod outbox;
 mod shared;
+mod socket_end;
 pub mod splice;
 mod stats;
 pub mod tenancy;

@@ -5,7 +5,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::Shutdown;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,7 +12,8 @@ use std::time::Duration;
 use mio::event::Event;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Events, Interest, Poll, Token, Waker};
-use socket2::SockRef;
+
+use crate::socket_end::{end_output, reset_on_close};
 
 /// The most bytes that one read takes, and so the most that a stalled direction holds.
 const CHUNK: usize = 64 * 1024;
@@ -110,6 +110,7 @@ struct Side {
 
 impl Side {
     fn new(socket: OwnedFd) -> Self {
+        reset_on_close(&socket);
         Self {
             socket: TcpStream::from_std(socket.into()),
             is_readable: false,
@@ -147,13 +148,11 @@ impl Side {
             Err(cause) if cause.kind() == ErrorKind::WouldBlock => source.is_readable = false,
             Ok(_) if !source.has_failed => {
                 self.is_done = true;
-                let _: io::Result<()> = self.socket.shutdown(Shutdown::Write);
+                end_output(&self.socket);
             }
             _ => {
                 source.fail();
                 self.is_done = true;
-                let socket = SockRef::from(&self.socket);
-                let _: io::Result<()> = socket.set_linger(Some(Duration::ZERO));
             }
         }
         false

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::Shutdown;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,7 +11,6 @@ use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
-use socket2::SockRef;
 use swarmlet_core::frame::Kind;
 
 use super::inbox::Inbox;
@@ -20,6 +18,7 @@ use super::window::Window;
 use super::{Carriage, Key};
 use crate::outbox::Outbox;
 use crate::shared::Shared;
+use crate::socket_end::{end_output, is_peer_broken, mark_broken, reset_on_close};
 
 /// Bytes of one frame: control messages pass between two frames.
 pub(super) const CHUNK: usize = 16 * 1024;
@@ -56,6 +55,8 @@ struct Source {
     end: End,
     /// Bytes that were read and wait for room in the outbox; empty at the end of the source.
     held: Option<Box<[u8]>>,
+    /// It may be one end of a pair whose other end another stream has.
+    may_be_paired: bool,
 }
 
 #[derive(Debug)]
@@ -66,6 +67,16 @@ struct Sink {
     at: usize,
     /// The peer sends no more.
     is_last: bool,
+    /// It is a connection whose reader gets a reset, since the peer's source has not ended.
+    is_partial: bool,
+}
+
+impl Drop for Sink {
+    fn drop(&mut self) {
+        if self.is_partial {
+            mark_broken(&self.end.file);
+        }
+    }
 }
 
 /// A stream with its descriptors.
@@ -117,8 +128,14 @@ impl Load {
             promised: owed,
             ends_with_source: carriage.ends_with_source,
             ends_with_error: carriage.ends_with_error,
-            source: source.map(|end| Source { end, held: None }),
+            source: source.map(|end| Source {
+                end,
+                held: None,
+                may_be_paired: carriage.ends_with_error,
+            }),
             sink: sink.map(|end| Sink {
+                is_partial: (!carriage.ends_with_source && reset_on_close(&end.file))
+                    || carriage.ends_with_error,
                 end,
                 queue: VecDeque::new(),
                 at: 0,
@@ -166,7 +183,7 @@ impl Load {
     pub fn take(&mut self, data: Box<[u8]>) {
         if let Some(sink) = &mut self.sink {
             if data.is_empty() {
-                sink.is_last = true;
+                (sink.is_last, sink.is_partial) = (true, false);
             } else {
                 sink.queue.push_back(data);
             }
@@ -220,6 +237,9 @@ impl Load {
                     let most =
                         usize::try_from(self.credit).map_or(CHUNK, |credit| credit.min(CHUNK));
                     match read_some(&source.end.file, buffer.get_mut(..most)) {
+                        Ok(0) if source.may_be_paired && is_peer_broken(&source.end.file) => {
+                            return Err(Errno::CONNRESET.into());
+                        }
                         Ok(count) => buffer.get(..count).unwrap_or_default().into(),
                         Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                             source.end.is_ready = false;
@@ -252,7 +272,9 @@ impl Load {
             let Some(front) = sink.queue.front() else {
                 if sink.is_last {
                     // The other direction of a socket may go on; any other descriptor is closed.
-                    let _: io::Result<()> = SockRef::from(&sink.end.file).shutdown(Shutdown::Write);
+                    if !sink.is_partial {
+                        end_output(&sink.end.file);
+                    }
                     self.sink = None;
                 }
                 break;
