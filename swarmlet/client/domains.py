@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from swarmlet.client import rollout, transfers
 from swarmlet.client.api import Api
+from swarmlet.client.deploy import image_fetch
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error, usage_error
@@ -65,6 +66,8 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
         way = f"stratoswarm nodes grant {node.name} --allow ports"
         raise usage_error(f"{node.name} may not open the ports 80 and 443", way)
     request = _request_for(options, before, node)
+    if home in {"", node.name}:
+        _fetch_image(api, request(node.name), reporter)
     home = home or node.name
     if home != node.name and options.leave_volumes:
         change, *_ = api.deployments.apply(request(node.name)).items
@@ -127,6 +130,20 @@ def _request_for(
         elif has_engine:
             image = (before and before.image) or IMAGE
     return partial(proxy_deployment, proxy, image=image, program=program)
+
+
+def _fetch_image(api: Api, request: DeployRequest, reporter: Reporter) -> None:
+    """Let the node fetch the proxy's image first: a deployment would try that for ever."""
+    if not request.workloads[0].image:
+        return
+    try:
+        image_fetch.fetch(api, request, reporter, None)
+    except SwarmletError as failure:
+        if failure.code == Code.IMAGES_UNUSABLE:
+            reporter.say(
+                "without its image the proxy can run as a program:  stratoswarm domains on --program PATH"
+            )
+        raise
 
 
 def _deploy(api: Api, request: DeployRequest, reporter: Reporter) -> str:

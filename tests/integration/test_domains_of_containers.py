@@ -10,8 +10,9 @@ import docker
 import pytest
 
 from tests.fakes.images import remove_image
-from tests.integration.harness import eventually
+from tests.integration.harness import World, eventually
 from tests.integration.internet import Visitor, caddy, caddy_image
+from tests.integration.registries import registry
 from tests.integration.two_engines import two_engines
 
 pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(400)]
@@ -61,3 +62,13 @@ def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
         subprocess.run(home.host("right").command(allow), check=True)
         eventually(lambda: answers("right") == [b"left", b"right"], "both domains, by the same authority")
         home.stratoswarm_ok("stop", "web", "alone", "domains")
+
+
+def test_a_proxy_whose_image_cannot_be_had_is_not_deployed(world: World, tmp_path) -> None:
+    world.start_coordinator()
+    world.device("gate", token=world.token("--allow", "docker,ports"))
+    world.wait_state("gate", "ready")
+    with registry(tmp_path, 404) as empty:
+        done = world.stratoswarm("domains", "on", "--image", empty.image)
+    assert ("SWL-529" in done.stderr, "--program PATH" in done.stderr) == (True, True), done.stderr
+    assert world.view("ps", "-a")["items"] == []

@@ -30,7 +30,7 @@ NEW: Final = frozenset({Change.CREATE, Change.REPLACE, Change.UPDATE})
 def errands_of(
     services: Services, diffs: Iterable[Difference], seat: NodeRecord | None, *, pull: bool
 ) -> Iterator[PullTask]:
-    """Yield the images that a deployment fetches first: those that run together, and those that are pulled.
+    """Yield the images that a deployment fetches first: the proxy's, and those together or pulled.
 
     Args:
         services: The cluster.
@@ -47,6 +47,8 @@ def errands_of(
                 yield errand_for(cluster, image, row, seat)
             elif change in NEW and spec.together and seat is not None:
                 yield PullTask(image, {seat.node_uid: ""})
+            elif change in NEW and spec.proxy:
+                yield PullTask(image, errand_for(cluster, image, None).nodes)
 
 
 def errand_for(
