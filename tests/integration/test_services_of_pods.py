@@ -144,12 +144,13 @@ def test_a_pod_of_two_containers_answers_all_requests_through_two_updates(cluste
     ask = "until [ -e /tmp/end ]; do timeout 9 wget -qO- pair || echo failed; sleep .05; done >/tmp/got 2>&1"
     with ThreadPoolExecutor(1) as thread:
         asking = thread.submit(inside, cluster, "web", ask)
-        for version in (2, 3):  # the second one has the address of the first pod again
+        for version in (2, 3):  # the second one has the name of the first pod again, if that has ended
             cluster.kubectl("set", "env", "-n", "shop", "deployment/pair", f"VERSION={version}")
             cluster.kubectl("rollout", "status", "-n", "shop", "deployment/pair")
         inside(cluster, "web", "touch /tmp/end")
         asking.result()
-    assert set(inside(cluster, "web", "cat /tmp/got").splitlines()) == {"pair-0 right", "pair-1 right"}
+    answered = set(inside(cluster, "web", "cat /tmp/got").splitlines())
+    assert {"pair-0 right", "pair-1 right"} == answered - {"pair-2 right"}
     cluster.kubectl("delete", "-n", "shop", "--wait=false", "deployment/pair", "service/pair")
 
 
