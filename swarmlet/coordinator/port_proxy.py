@@ -227,6 +227,14 @@ class PortProxy:
             if port in self.troubles and self._wanted[port].workload_id == workload.workload_id
         }
 
+    def refused(self, workload: WorkloadRecord) -> Iterator[str]:
+        """Yield a sentence for each published port of a workload whose last visitor found no program."""
+        for port, wanted in published_by(workload):
+            why = None if port.is_udp else self.connections.refusals.get(port.number)
+            if why is not None and self._holder(port) is not None and self._wanted[port] == wanted:
+                target = f"port {wanted.target}" if wanted.target else "$SWARM_PORT"
+                yield f"the last visitor of port {port.number} found nothing that listens on {target}: {why}"
+
     def full(self, workload: WorkloadRecord) -> Iterator[str]:
         """Yield a sentence for each way to a workload that has its share of connections."""
         ways: dict[ShareKey, str] = {workload.spec.name: "connections from other nodes"}
@@ -282,12 +290,15 @@ class PortProxy:
                 self._servers.pop(port).cancel()
                 self.troubles.pop(port, None)
                 self._given_up.pop(port, None)
+                self.connections.refusals.pop(port.number, None)
         for port, wanted in published.items() if take and not self.is_off else ():
             # The first workload keeps a port until it ends; a second one is refused at its submission.
             holder = self._holder(port)
             if holder is None or holder.workload_id == workload_id:
                 if port in self._wanted and self._wanted[port].address != wanted.address:
                     self._servers.pop(port).cancel()
+                if self._wanted.get(port) != wanted:
+                    self.connections.refusals.pop(port.number, None)
                 self._wanted[port] = wanted
                 if port not in self._servers:
                     self._servers[port] = self._tasks.create_task(self._serve(port))

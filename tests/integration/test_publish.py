@@ -275,6 +275,8 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         assert done.returncode == 0
         assert "nothing listens on port 80 of admin yet; its output:  stratoswarm logs" in warning
         assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
+        assert not _answers(mute := int(ports[0].partition(":")[0]))
+        assert f"of port {mute} found nothing that listens on port 80" in world.stratoswarm_ok("why", "admin")
         world.stratoswarm_ok("stop", "admin")
 
 

@@ -11,7 +11,7 @@ from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
 from swarmlet.model.names import few
-from swarmlet.model.problems import ProblemView
+from swarmlet.model.problems import ProblemKind, ProblemView
 
 
 def add_ls(parser: Parser) -> None:
@@ -36,7 +36,9 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     def row(problem: ProblemView, *, wide: bool) -> list[str]:
         since = age(now_ms - problem.since_ms) if problem.since_ms else "-"
-        hit = [f"{one.name} {one.running}/{one.wanted}" for one in problem.workloads if problem.nodes]
+        is_late = problem.kind == ProblemKind.NODES_LATE  # their replicas still count as running
+        counts = ((one.name, f" {one.running}/{one.wanted}") for one in problem.workloads if problem.nodes)
+        hit = [name if is_late else name + count for name, count in counts]
         why = problem.detail or (hit and f"it affects {few(hit, 5)}") or "-"
         dismissed, step = [problem.dismissed_by or "-"] * args.all, [problem.next_step or "-"] * wide
         return [problem.problem_id, since, *dismissed, problem.summary, why, *step]

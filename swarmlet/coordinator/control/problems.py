@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.coordinator.control import nodes
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.paging import RequestedPage
-from swarmlet.coordinator.control.workloads.published_ports import status_of
+from swarmlet.coordinator.control.workloads.published_ports import status_of, why_unreachable
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.store import dismissals
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
@@ -88,25 +89,16 @@ async def expire(context: Context, absent_before: set[str]) -> set[str]:
 
 
 async def _current(context: Context) -> list[Problem]:
-    rows = await _nodes(context)
+    rows: list[NodeRow] = await (await nodes.listing(context, RequestedPage(), brief=True)).views()
     found: list[symptoms.Symptom | symptoms.Stranded] = [one for row in rows for one in symptoms.of_node(row)]
-    found += symptoms.of_notes((await context.services.overview()).notes)
-    found += await _of_workloads(context)
+    notes = (await context.services.overview()).notes
+    found += symptoms.of_notes(notes)
+    found += await _of_workloads(context, notes)
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return problems(found, rows, dismissed)
 
 
-async def _nodes(context: Context) -> list[NodeRow]:
-    listed, rows = await nodes.listing(context, RequestedPage(), brief=True), list[NodeRow]()
-    for start in range(0, len(listed.rows), listed.slice):
-        rows += (
-            row for row in listed.show(listed.rows[start : start + listed.slice]) if isinstance(row, NodeRow)
-        )
-        await asyncio.sleep(0)
-    return rows
-
-
-async def _of_workloads(context: Context) -> list[symptoms.Symptom | symptoms.Stranded]:
+async def _of_workloads(context: Context, notes: Sequence[str]) -> list[symptoms.Symptom | symptoms.Stranded]:
     services, cluster = context.services, context.services.cluster
     reasons, counted = Reasons(cluster, services.planning), 0
     found: list[symptoms.Symptom | symptoms.Stranded] = []
@@ -114,7 +106,10 @@ async def _of_workloads(context: Context) -> list[symptoms.Symptom | symptoms.St
         if (row := cluster.workloads.get(workload_id)) is None or row.stopping:
             continue
         row = reasons.explained(row)
-        found += symptoms.of_workload(cluster, row, status_of(services, row), context.now_ms())
+        status, now_ms = status_of(services, row), context.now_ms()
+        unsaid = (why for why in why_unreachable(services, row) if not any(why in note for note in notes))
+        own = [*symptoms.of_workload(cluster, row, status, now_ms)]
+        found += own or symptoms.of_addresses(cluster, row, status, unsaid, now_ms)
         if (counted := counted + 1 + len(row.numbers)) >= _SLICE:
             counted = 0
             await asyncio.sleep(0)

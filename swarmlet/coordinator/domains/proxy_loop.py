@@ -99,6 +99,7 @@ class ProxyLoop:
         directory = services.network.directory
         if (replica := proxy_replica(services.cluster, directory.proxies)) is None:
             self._loaded, status.trouble, status.root, status.loaded = None, "", "", frozenset()
+            status.claimed = ()
             if not directory.proxies:
                 status.certificates = {}
             return True
@@ -126,7 +127,8 @@ class ProxyLoop:
                 brought[name] = await self._key_pair(domain)
             except ValueError as fault:
                 faults[name] = str(fault)
-        routed = with_closed(sites, await ingress_paths(self._services))
+        claims = await ingress_paths(self._services)
+        routed, status.claimed = with_closed(sites, claims), tuple(domain for _, domain in claims)
         while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought)):
             pair, why = refused_pair(refusal, brought)
             if pair is None:

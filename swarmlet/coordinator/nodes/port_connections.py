@@ -14,13 +14,14 @@ from itertools import islice, tee
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.happy_eyeballs import TRIES, Attempt, in_rounds
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.port_shares import PortShares, ShareKey
 from swarmlet.link.proxy_protocol import header_of
 from swarmlet.link.published_sockets import LimitWarnings, prepare
 from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget
+from swarmlet.model.text import printable
 
 logger = logging.getLogger("swarmlet.coordinator.publishing")
 
@@ -63,6 +64,8 @@ class PortConnections:
             partial(asyncio.Semaphore, _OPENING)
         )
         self._warnings = LimitWarnings(logger)
+        #: Why a replica refused the last visitor of a published port, until one is taken.
+        self.refusals: dict[int, str] = {}
 
     async def forward(
         self,
@@ -129,10 +132,13 @@ class PortConnections:
         try:
             async with self._stream(backend, port) as node_stream:
                 accepted()
+                self.refusals.pop(port, None)
                 while header and not (node_stream.is_closed or node_stream.send_ahead(header)):  # noqa: ASYNC110 - rare
                     await asyncio.sleep(_ROOM_S)
                 await node_stream.take_over(client)
         except SwarmletError as failure:
+            if failure.code == Code.PORT_CLOSED:
+                self.refusals[port] = printable(str(failure.fields.get("detail", "")), 100)
             extra = {"port": port, "node": backend.node_uid, "why": str(failure)}
             logger.debug("a replica did not take a connection", extra=extra)
 

@@ -27,6 +27,7 @@ class ProxyStatus:
     Attributes:
         trouble: Why it did not take its last configuration.
         loaded: The domains that it has.
+        claimed: The hosts and paths of Ingresses, whether or not pods are behind them.
         root: The certificate of its own authority, as PEM.
         certificates: What visitors get.
         unusable: Why a certificate from a secret is of no use.
@@ -36,6 +37,7 @@ class ProxyStatus:
 
     trouble: str = ""
     loaded: frozenset[Domain] = frozenset()
+    claimed: tuple[Domain, ...] = ()
     root: str = ""
     certificates: dict[str, Certificate] = field(default_factory=dict)
     unusable: dict[str, str] = field(default_factory=dict)

@@ -23,6 +23,8 @@ from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
 from swarmlet.model.workload import WorkloadSpec
 
 _OFF: Final = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
+_SERVICES_SAY: Final = "kubectl get services -o wide  says why"
+_NO_POD: Final = f"its Ingress leads to no pod:  {_SERVICES_SAY}"
 #: Replaces each reason for a limited person, from whom the proxy and its node are hidden.
 _HIDDEN: Final = "an administrator sees why"
 
@@ -69,7 +71,9 @@ class Domains:
         row, name = self._row, self._node.name if self._node else ""
         state, root = self._of_proxy, self._status.root
         proxy = ProxyView(row.workload_id, name, self.addresses, *state, root) if row else None
-        return DomainList(proxy=proxy, items=tuple(map(self._view, self._network.directory.sites)))
+        return DomainList(
+            proxy=proxy, items=(*map(self._view, self._network.directory.sites), *self._empty())
+        )
 
     def of(self, row: WorkloadRecord) -> Iterator[DomainView]:
         """Yield the domains of a workload."""
@@ -99,10 +103,19 @@ class Domains:
             yield f"no domain is served: {self._of_proxy.why}"
         elif self._of_proxy.state is DomainState.SERVED and self._of_proxy.why:
             yield f"domains: {self._of_proxy.why}"
+        if empty := [one.url for one in self._empty()]:
+            yield f"no pod is behind the Ingress of {few(empty, 3)};  {_SERVICES_SAY}"
         if overdue := sorted(
             name for name, one in self._status.certificates.items() if one.is_overdue(self._now_ms)
         ):
             yield f"the certificate of {few(overdue, 3)} runs out:  stratoswarm domains  says why"
+
+    def _empty(self) -> Iterator[DomainView]:
+        """Yield the paths of Ingresses that no workload has."""
+        claimed = {place_of(domain): domain for domain in self._status.claimed}
+        for place in sorted(claimed.keys() - self._network.directory.site_at.keys()):
+            domain = claimed[place]
+            yield DomainView(domain.name, domain.path, url_of(domain), (), DomainState.FAILED, _NO_POD)
 
     def _view(self, site: Site) -> DomainView:
         domain, ids = site.domain, site.target.workload_ids

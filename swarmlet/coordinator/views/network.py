@@ -27,6 +27,7 @@ from swarmlet.model.features import NETWORK
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.views import NetworkView, ReachView
+from swarmlet.model.workload import ends_by_itself
 
 #: The most entries of each list.
 _MOST: Final = 100
@@ -55,6 +56,7 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
     visible = [missed for missed in reach.missed if missed.row.workload_id in cluster.workloads][:_MOST]
     own = [missed for missed in visible if missed.row.workload_id == row.workload_id]
     reaches += (_missed(cluster, missed) for missed in visible if missed.row.workload_id != row.workload_id)
+    reaches += islice(_ended(cluster, row), _MOST) if finds_names(row.spec) else ()
     lost = (f"others do not find it as {missed.name}: {_missed(cluster, missed).why}" for missed in own)
     callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
     reports = _current_reports(cluster, network, row)
@@ -63,8 +65,23 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         tuple(reaches),
         {caller: _names_of(row, directory.reach_of(caller)) for caller in callers[:_MOST]},
         dict(sorted(opened)[:_MOST]),
-        (*lost, *_misled(cluster, network, row), *islice(_problems(cluster, network, row, reports), _MOST)),
+        (
+            *lost,
+            *misleading_services(cluster, network, row),
+            *islice(_problems(cluster, network, row, reports), _MOST),
+        ),
     )
+
+
+def _ended(cluster: ClusterState, row: WorkloadRecord) -> Iterator[ReachView]:
+    """Yield the stopped workloads of a running one's application that have no successor."""
+    if not row.spec.app or row.spec.pod or row.stopping:
+        return
+    others = [one for key in cluster.names.of_app(row.spec.app) if (one := cluster.workloads.get(key))]
+    present = {one.spec.own_name for one in others if not one.stopping}
+    stopped = {one.spec.own_name: one for one in others if one.stopping and not ends_by_itself(one.spec)}
+    for name in sorted(stopped.keys() - present):
+        yield ReachView(shown_name(cluster, stopped[name].spec), (name,), why="it is stopped")
 
 
 def _current_reports(
@@ -131,7 +148,7 @@ def why_refused(cluster: ClusterState, network: NetworkState, target: Target) ->
     return "" if why == _NOT_READY else why
 
 
-def _misled(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
+def misleading_services(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
     """Yield the Services of a pod that lead past its ports; a pod without ports may still be starting."""
     for target in network.directory.services_of(row) if serves(row) else ():
         why = why_refused(cluster, network, target) if _is_visible(cluster, target) else ""

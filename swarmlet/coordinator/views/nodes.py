@@ -222,12 +222,20 @@ def _next_step(node: NodeRecord, now_ms: int, ailments: tuple[str, ...]) -> str:
     if node.state in {NodeState.SUSPECT, NodeState.DOWN} and now_ms - counts_from_ms(node) > GRACE_MS:
         return f"it was away for too long to come back by itself: stratoswarm nodes readmit {node.name}"
     if node.state is not NodeState.READY:
-        return _NEXT_STEP[node.state]
+        return (node.state is NodeState.DOWN and _step_in_cloud(node)) or _NEXT_STEP[node.state]
     if node.availability is not Availability.ACTIVE:
         return f"to give it work again: stratoswarm nodes uncordon {node.name}"
     if not is_ill(ailments):
         return ""
     return f"{advice(ailments)}; on the node  swarmlet health  shows more".lstrip("; ")
+
+
+def _step_in_cloud(node: NodeRecord) -> str:
+    """Return the next step for a node that is down, if that was to be expected."""
+    if node.ephemeral and not node.profile.volumes:
+        return "none: it is ephemeral, and is removed if it stays away"
+    announced = f"its provider has announced this; unless it comes back:  stratoswarm nodes rm {node.name}"
+    return announced if node.notice else ""
 
 
 def _memory_total(node: NodeRecord, reading: Reading | None) -> int | None:

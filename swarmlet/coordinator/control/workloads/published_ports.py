@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -11,7 +13,7 @@ from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.links import port_links
-from swarmlet.coordinator.views.network import network_view
+from swarmlet.coordinator.views.network import misleading_services, network_view
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.model.brief_views import Link
 from swarmlet.model.records import WorkloadRecord
@@ -28,6 +30,17 @@ def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status
     return status._replace(reason="; ".join(filter(None, (status.reason, unserved_ports(unserved)))))
+
+
+def why_unreachable(services: Services, row: WorkloadRecord) -> Iterator[str]:
+    """Yield why published ports, domains or Services of a workload do not lead to it."""
+    if row.spec.ports and (unserved := services.publishing.unserved(row)):
+        yield unserved_ports(unserved)
+    domains = domains_of(services).of(row) if row.spec.domains else ()
+    if failed := [one.why for one in domains if one.state is DomainState.FAILED]:
+        yield from failed
+    elif row.spec.pod:
+        yield from misleading_services(services.cluster, services.network, row)
 
 
 def links_of(services: Services, row: WorkloadRecord) -> tuple[Link, ...]:
@@ -60,7 +73,8 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
 def with_network(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:
     """Return a view with the names of its workload and its ports on nodes, if there is anything to tell."""
     network = network_view(services.cluster, services.network, row)
-    network = replace(network, problems=(*services.publishing.full(row), *network.problems))
+    of_ports = (*services.publishing.refused(row), *services.publishing.full(row))
+    network = replace(network, problems=(*of_ports, *network.problems))
     if row.spec.domains:
         network = replace(network, domains=(*domains_of(services).of(row),))
     return view if network == NetworkView() else replace(view, network=network)

@@ -25,6 +25,7 @@ _SENTENCES: Final = {
     ProblemKind.UPDATE_FAILED: ("The update of {} failed",) * 2,
     ProblemKind.NODES_DOWN: ("{} is down", "{} are down"),
     ProblemKind.WORK_FAILED: ("{} has failed", "{} have failed"),
+    ProblemKind.WORK_UNREACHABLE: ("{} cannot be reached",) * 2,
     ProblemKind.WORK_WAITS: ("{} waits", "{} wait"),
     ProblemKind.WORK_AILING: ("{} does not run well", "{} do not run well"),
     ProblemKind.NODES_AILING: ("{} needs a look", "{} need a look"),
@@ -98,7 +99,7 @@ def _view(
         rank=_RANKS[ProblemKind.WORK_DOWN if stops_work else kind],
         is_critical=_RANKS[kind] <= _RANKS[ProblemKind.WORK_FAILED],
         summary=_summary(main, nodes, workloads) + (_place(nodes, labels) if is_away else ""),
-        detail="" if kind is ProblemKind.NOTE else main.detail,
+        detail=main.detail,
         next_step=main.next_step,
         since_ms=group[0].since_ms,
         nodes=tuple(NodeName(node.node_uid, node.name, node.state) for node in nodes),
@@ -109,8 +110,8 @@ def _view(
 
 
 def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[AffectedWorkload]) -> str:
-    if main.kind is ProblemKind.NOTE:
-        return main.detail
+    if main.summary:
+        return main.summary
     names = [one.name for one in nodes or workloads]
     subject = f"{len(names)} devices" if len(nodes) > _NAMED else few(names, _NAMED)
     return _SENTENCES[main.kind][len(names) > 1].format(subject)

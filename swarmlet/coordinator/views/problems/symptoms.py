@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
@@ -22,6 +23,12 @@ from swarmlet.model.workload import ends_by_itself
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
 START_MS: Final = 300_000
+#: Milliseconds that a running workload has to open its ports.
+LISTEN_MS: Final = 20_000
+#: The parts of a note that change while its cause lasts: lengths of time, and numbers of connections.
+_PASSING: Final = re.compile(r"\b\d+ (?:s|min|h|d)\b|\b(?:carries|has) \d+\b")
+#: The colon between a statement of four words or more and its reason; two spaces stand before a command.
+_REASON: Final = re.compile(r"((?:\S+ ){3,}?\S+): (?! )(.*)")
 _AWAY: Final = {NodeState.DOWN: ProblemKind.NODES_DOWN, NodeState.SUSPECT: ProblemKind.NODES_LATE}
 _QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
 
@@ -38,6 +45,7 @@ class Symptom(NamedTuple):
         since_ms: Its beginning, if that is known.
         node: The node that has it.
         workload: The workload that has it.
+        summary: Its own sentence, if its kind has none.
     """
 
     key: str
@@ -48,6 +56,7 @@ class Symptom(NamedTuple):
     since_ms: int | None = None
     node: NodeRow | None = None
     workload: AffectedWorkload | None = None
+    summary: str = ""
 
 
 class Stranded(NamedTuple):
@@ -75,8 +84,27 @@ def of_node(node: NodeRow) -> Iterator[Symptom]:
 def of_notes(notes: Iterable[str]) -> Iterator[Symptom]:
     """Yield the notes of the cluster, but for those that a workload has as a symptom."""
     for note in notes:
-        if not note.startswith(FAILED_UPDATE):
-            yield Symptom(f"note:{sha256_hex(note.encode())[:16]}", ProblemKind.NOTE, note, note)
+        if note.startswith(FAILED_UPDATE):
+            continue
+        key = f"note:{sha256_hex(_PASSING.sub('', note).encode())[:16]}"
+        statement, _, step = note.partition("; ") if "  " in note.partition("; ")[2] else (note, "", "")
+        summary, detail = parts.groups() if (parts := _REASON.fullmatch(statement)) else (statement, "")
+        yield Symptom(key, ProblemKind.NOTE, key, detail, step, summary=summary)
+
+
+def of_addresses(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, reasons: Iterable[str], now_ms: int
+) -> Iterator[Symptom]:
+    """Yield a symptom for each reason why visitors do not reach a workload that has run for a while."""
+    if status.state is not WorkloadState.RUNNING or now_ms - status.since_ms < LISTEN_MS:
+        return
+    name = shown_name(cluster, row.spec)
+    workload = AffectedWorkload(row.workload_id, name, status.running, row.wanted)
+    for why in dict.fromkeys(reasons):
+        key = f"address:{row.workload_id}:{sha256_hex(why.encode())[:16]}"
+        yield Symptom(
+            key, ProblemKind.WORK_UNREACHABLE, why, why, f"stratoswarm why {name}", workload=workload
+        )
 
 
 def of_workload(
@@ -105,6 +133,7 @@ def of_workload(
         yield Stranded(workload, frozenset(away))
     failed = rollout.failed if has_failed_update(row) else None  # the update is the cause for its replicas
     present = [record for record in current if record.node_uid not in away and record.version != failed]
+    present = [one for one in present if one.version == row.version or one.state not in ENDED_ITSELF]
     if trouble := _trouble(row, status, present, now_ms, is_stranded=bool(away)):
         kind, detail, step = trouble
         is_service = not ends_by_itself(row.spec) and row.spec.mode is not Mode.CRON

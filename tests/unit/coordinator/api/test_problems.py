@@ -8,6 +8,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store.commands import LabelNode, NodeTransition
 from swarmlet.coordinator.store.dismissals import dismissals
+from swarmlet.coordinator.views.problems import symptoms
 from swarmlet.coordinator.views.problems.causes import OUTAGE_MS
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import AssignmentState
@@ -149,3 +150,34 @@ async def test_an_update_that_was_taken_back_is_a_problem_until_the_next_one(tmp
         assert b"\nstratoswarm_updates_failed 1" in (await client.ask("GET", "/v1/metrics"))[1]
         await deploy("3")
         assert await listed(client) == []
+
+
+async def test_workloads_whose_domains_fail_alike_are_one_problem(tmp_path, monkeypatch) -> None:
+    async with api(tmp_path) as client:
+        await client.parts.join("pi")
+        for name in ("blog", "shop"):
+            await started(client, {**SERVICE, "name": name, "domains": [{"name": f"{name}.example.com"}]})
+        assert await listed(client) == []
+        monkeypatch.setattr(symptoms, "LISTEN_MS", -1000)
+        (problem,) = await listed(client)
+        assert problem["summary"] == "blog, shop cannot be reached"
+        assert problem["detail"].startswith("domains are off")
+
+
+async def test_why_names_a_stopped_service_of_the_application(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        await client.parts.join("pi")
+        body = {"app": "shop", "workloads": [{**SERVICE, "name": name} for name in ("web", "db")]}
+        await client.ask("POST", "/v1/deployments", body)
+        await client.ask("POST", "/v1/workloads/db/stop", {})
+        (reach,) = (await client.ask("GET", "/v1/workloads/web"))[1]["network"]["reaches"]
+        assert (reach["names"], reach["why"]) == (["db"], "it is stopped")
+
+
+def test_a_note_keeps_its_key_while_time_passes_and_has_a_reason_and_a_step() -> None:
+    notes = [f"the token a1 expires in {left}; make one:  stratoswarm x" for left in ("2 min", "40 s")]
+    notes += ["the token a2 expires in 40 s", "no domain is served: the proxy is failed: no image; so"]
+    early, late, other, proxy = symptoms.of_notes(notes)
+    assert early.key == late.key != other.key
+    assert (late.summary, late.next_step) == ("the token a1 expires in 40 s", "make one:  stratoswarm x")
+    assert (proxy.summary, proxy.detail) == ("no domain is served", "the proxy is failed: no image; so")

@@ -22,6 +22,7 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.views.metrics import Tally
+from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.model.cloud import ZONE, Cloud
 from swarmlet.model.features import VOTES
 from swarmlet.model.membership import Availability, NodeState
@@ -264,3 +265,11 @@ def test_the_reason_begins_with_the_node_that_a_workload_names(name: str, reason
     (only,) = set(decide(cluster(nodes, rows)).pending.values())
     assert only.startswith(reason)
     assert "takes it away" not in only
+
+
+@pytest.mark.parametrize(
+    ("given", "step"),
+    [({}, "check its power"), ({"notice": "taken"}, "its provider"), ({"remove_after_s": 60}, "none: it is")],
+)
+def test_nobody_is_sent_to_a_machine_that_was_to_go(given, step) -> None:
+    assert node_view(machine("a", state=NodeState.DOWN, **given), (), None).next_step.startswith(step)

@@ -79,3 +79,14 @@ def test_a_proxy_waits_for_a_port_that_its_node_has_not_tried_yet() -> None:
     named = with_proxy(Domain(SHOP))
     named.state.put_report("gate", NetworkReport(PROXY, opened=(80,)))
     assert seen(named).listing().proxy.state == "waiting"
+
+
+def test_the_path_of_an_ingress_without_a_pod_has_failed() -> None:
+    domains = seen(with_proxy(Domain(SHOP)), claimed=(Domain(SHOP), Domain("ghost.lan")), **ISSUED)
+    assert [(view.name, view.state) for view in domains.listing().items] == [
+        (SHOP, "served"),
+        ("ghost.lan", "failed"),
+    ]
+    assert [note.partition(";")[0] for note in domains.warnings()] == [
+        "no pod is behind the Ingress of http://ghost.lan"
+    ]
