@@ -31,6 +31,7 @@ expect.set_options(timeout=30_000)
 PAGES = (
     "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "run/file", "events",
     "events/changes", "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
+    "storage", "storage/images", "storage/secrets",
 )  # fmt: skip
 #: Where the coordinator answers other machines.
 API = f"127.0.0.1:{free_port()}"
@@ -263,7 +264,7 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
     with Site(browser, address).tab() as tab:
         page = tab.open("workloads/talker")
         newest(page.get_by_role("region", name="Output"))
-        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreCoordinators")
+        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreStorageCoordinators")
         expect(page.get_by_role("button", name=re.compile("Stop|Restart"))).to_have_count(0)
         tab.open("run")
         expect(page.get_by_role("heading", name="This page needs the role operator")).to_be_visible()
@@ -461,12 +462,82 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
         button(page, "Deploy")
         expect(page.get_by_role("heading", name="Deployed pasted")).to_be_visible()
         eventually(lambda word=word: f"it says {word}" in world.stratoswarm("logs", "sign").stdout, word)
+    tab.open("workloads/sign")
+    button(page, "Go back ...")
+    button(page, "Go back")
+    eventually(lambda: world.workload("sign")["version"] == 1, "the first version")
     world.stratoswarm_ok("stop", "sign")
+    tab.open("run/file")
     box.fill("docker run -p 80:80 nginx")
     button(page, "Check")
     expect(box).to_have_value(re.compile('image: "nginx"'))
     expect(page.get_by_role("alert")).to_contain_text("its token did not allow docker")
     tab.errors.clear()
+
+
+def test_ticked_devices_are_changed_together(world: World, tab: Tab) -> None:
+    page, before = tab.open("?table=1&find=talker"), world.node("pi")["labels"]
+    page.get_by_label("All 1").check()
+    for words, labels in (("city=bonn old=1", {"city": "bonn", "old": "1"}), ("city- old-", {})):
+        page.get_by_label("Labels to set or remove").fill(words)
+        button(page, "Label")
+        expect(page.get_by_label("Labels to set or remove")).to_have_value("")
+        assert world.node("pi")["labels"] == before | labels
+    for title, state in (("No new work", "cordoned"), ("Give work again", "ready")):
+        expect(page.get_by_text("Changed 1 device.")).to_be_visible()
+        button(page, title)
+        expect(page.get_by_role("row", name=re.compile(f"pi {state}"))).to_be_visible()
+    assert tab.findings() == []
+
+
+def test_a_replica_shows_its_memory(tab: Tab) -> None:
+    page = tab.open("workloads/talker")
+    expect(page.locator("td[data-name=Memory]").first).to_have_text(re.compile(r"[\d.]+ [kM]B"))
+
+
+def test_a_secret_is_set_and_removed(world: World, tab: Tab) -> None:
+    page, value = tab.open("storage/secrets"), "s\u00e9same\nouvre"
+    page.get_by_label("Name").fill("door")
+    page.get_by_label("Value").fill(value)
+    button(page, "Set it")
+    expect(page.get_by_text("door is set.")).to_be_visible()
+    expect(page.get_by_label("Value")).to_have_value("")
+    said = world.stratoswarm_ok(
+        "run", "--attach", "--secret", "door", "--", "sh", "-c", "cat $SWARM_SECRETS/door"
+    )
+    assert said == value
+    page.get_by_label("Name").fill("spare")
+    page.get_by_label("Value").fill("x")
+    button(page, "Set it")
+    button(page, "Remove spare ...")
+    button(page, "Remove spare")
+    expect(page.get_by_role("row", name=re.compile("^spare"))).to_have_count(0)
+
+
+def test_a_volume_is_backed_up_moved_and_removed(world: World, tab: Tab) -> None:
+    (folder := world.directory / "lent").mkdir(mode=0o777)
+    folder.chmod(0o777)
+    world.device("nas", token=world.token(), SWARM_FOLDERS=f"backups={folder}")
+    world.wait_state("nas", "ready")
+    world.stratoswarm_ok("nodes", "cordon", "nas")
+    script = "echo kept >>data/file; exec sleep 600"
+    world.stratoswarm_ok(
+        "run", "--name", "db", "--mode", "service", "-v", "data:data", "--", "sh", "-c", script
+    )
+    world.stratoswarm_ok("nodes", "uncordon", "nas")
+    page = tab.open("storage")
+    row = page.get_by_role("row", name=re.compile("^data"))
+    for verb, result in (("Back up", " ago"), ("Move", "nas")):
+        button(page, f"{verb} db ...")
+        assert tab.findings() == []
+        button(page, verb)
+        expect(row.filter(has_text=result)).to_be_visible()
+    assert any(folder.rglob("*.tar*"))
+    world.stratoswarm_ok("stop", "db")
+    button(page, "Remove data of db on nas ...")
+    button(page, "Remove data of db on nas")
+    expect(page.get_by_text("No app has a volume yet")).to_be_visible()
+    world.stratoswarm_ok("nodes", "rm", "nas")
 
 
 def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:

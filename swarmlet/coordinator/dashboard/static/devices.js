@@ -1,7 +1,8 @@
 // Every device of the first page: as cards, as the cells of a map, or as a table.
-import { Component, html } from "./vendor/preact.js";
+import { Component, html, useState } from "./vendor/preact.js";
 import { Bar, cell, degrees, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
 import { Find, found, setQuery } from "./search.js";
+import { Selection } from "./selection.js";
 
 /** So many devices have room for a card each; more are cells of a map. */
 export const MOST_CARDS = 60;
@@ -15,6 +16,13 @@ export function Devices({ nodes: rows, work, problems, query }) {
   const by = query.by ?? (isMap ? "class" : "");
   const labels = [...new Set(nodes.flatMap((node) => Object.keys(node.labels)))].sort();
   const shown = query.find ? found(nodes, query.find, describer(work, problems)) : nodes;
+  const [ticked, setTicked] = useState(new Set());
+  const tick = query.table && may("operator", true) && ((some, isOn) => setTicked((before) => {
+    const after = new Set(before);
+    some.forEach((node) => (isOn ? after.add(node.node_uid) : after.delete(node.node_uid)));
+    return after;
+  }));
+  const chosen = tick ? shown.filter((node) => ticked.has(node.node_uid)) : []; // what a search hides is left alone
   const groups = new Map();
   for (const node of shown) {
     const name = group(node, by);
@@ -31,10 +39,13 @@ export function Devices({ nodes: rows, work, problems, query }) {
       <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
         As a table</button></div>
     ${shown.length === 0 && html`<p class="quiet">No device has all of these words</p>`}
+    ${tick && shown.length > 0 && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === shown.length}
+      onChange=${(event) => tick(shown, event.target.checked)} /> All ${shown.length}</label>
+      ${chosen.length > 0 && html`<div><${Selection} nodes=${chosen} isMany /></div>`}</div>`}
     <div class=${isMap && !query.table ? "groups" : ""}>
       ${[...groups].sort(([a], [b]) => inOrder(a, b)).map(([name, some]) => html`<div key=${name}>
         ${by && html`<h3>${name} <span class="quiet">${some.length}</span></h3>`}
-        <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} /></div>`)}</div>
+        <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} ticked=${ticked} tick=${tick} /></div>`)}</div>
   </section>`;
 }
 
@@ -110,18 +121,21 @@ class Cell extends Component {
 
 const COLUMNS = ["Name", "Status", "Processor", "Memory", "Temperature", "Free disk", "Work", "Version"];
 
-function Lines({ nodes, name }) {
+function Lines({ nodes, name, ticked, tick }) {
   const [shown, more] = useSome(nodes, SHOWN_LINES);
   return html`<${Table} name=${name || "All devices"} columns=${COLUMNS}>
-    ${shown.map((node) => html`<${Line} key=${node.node_uid} node=${node} />`)}<//>${more}`;
+    ${shown.map((node) => html`<${Line} key=${node.node_uid} node=${node} isTicked=${ticked.has(node.node_uid)} tick=${tick} />`)}<//>${more}`;
 }
 
 class Line extends Component {
-  shouldComponentUpdate(next) { return next.node !== this.props.node; }
+  shouldComponentUpdate({ node, isTicked, tick }) {
+    return node !== this.props.node || isTicked !== this.props.isTicked || !tick !== !this.props.tick;
+  }
 
-  render({ node }) {
+  render({ node, isTicked, tick }) {
     const now = node.state === "down" ? {} : node; // what it measured last is no news
-    return html`<tr><th scope="row"><a href="#/nodes/${node.node_uid}">${node.name}</a></th>
+    return html`<tr><th scope="row">${tick && html`<input type="checkbox" aria-label="Tick ${node.name}" checked=${isTicked}
+      onChange=${(event) => tick([node], event.target.checked)} /> `}<a href="#/nodes/${node.node_uid}">${node.name}</a></th>
       ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("Processor", percent(now.cpu_permille))}
       ${cell("Memory", `${size(now.memory_used)} / ${size(node.memory_total)}`)}${cell("Temperature", degrees(now.temperature_c))}
       ${cell("Free disk", size(now.disk_free))}${cell("Work", node.workloads)}${cell("Version", versionOf(node))}</tr>`;

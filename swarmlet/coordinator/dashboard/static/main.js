@@ -27,10 +27,11 @@ const PAGES = {
   "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Fleet} ...${route} />`,
   workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: lazy(() => import("./run.js"), "Run"),
   events: Events, add: Add, waiting: Waiting,
-  people: People, coordinators: Coordinators,
+  storage: lazy(() => import("./storage.js"), "Storage"), people: People, coordinators: Coordinators,
 };
 const MENU = [
-  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["add", "Add a device"], ["people", "People"], ["coordinators", "Coordinators"],
+  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "People"],
+  ["coordinators", "Coordinators"],
 ];
 // So many entries of the menu have room on a phone.
 const ON_PHONE = 3;
@@ -42,7 +43,7 @@ const BANNERS = {
 // The role that a page is of no use without; any other is for everybody.
 const NEEDS = { run: "operator", add: "admin", people: "admin" };
 // What people are refused who may use the nodes with one label.
-const WHOLE = ["events", "coordinators"];
+const WHOLE = ["events", "storage", "coordinators"];
 // The entry of the menu that a page without one belongs to.
 const PARENTS = { nodes: "", run: "workloads", waiting: "add" };
 

@@ -6,6 +6,7 @@ import {
   versionOf,
 } from "./parts.js";
 import { Graph } from "./graph.js";
+import { Selection } from "./selection.js";
 import { WorkState } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
@@ -51,6 +52,7 @@ export function Node({ path: [ref] }) {
     ["Allowed", node.capabilities.join(", ")],
     ["What the kernel enforces", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
   ]} />
+    ${may("operator", true) && html`<${Selection} nodes=${[node]} />`}
     ${may("viewer", true) && html`<p><${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
 }
 

@@ -104,9 +104,13 @@ export function useMay() {
 }
 
 /** Asks before something is done that cannot be taken back. */
-export const Sure = ({ text, yes, act, close }) => html`<div class="panel"><p>${text}</p><div class="tools">
-  <button type="button" class="danger" onClick=${() => { close(); act(); }}>${yes}</button>
-  <button type="button" onClick=${close}>Cancel</button></div></div>`;
+export function Sure({ text, yes, act, close }) {
+  const panel = useRef(null);
+  useEffect(() => { panel.current.focus(); }, []); // it may stand far from its button
+  return html`<div class="panel" tabindex="-1" ref=${panel}><p>${text}</p><div class="tools">
+    <button type="button" class="danger" onClick=${() => { close(); act(); }}>${yes}</button>
+    <button type="button" onClick=${close}>Cancel</button></div></div>`;
+}
 
 const REFRESH_MS = 10000;
 
@@ -115,6 +119,7 @@ export function useAnswer(path) {
   const [seen, setSeen] = useState({ answer: null, failure: null });
   const load = useRef(null);
   useEffect(() => {
+    if (!path) return undefined;
     let isHere = true;
     load.current = () => ask("GET", path).then(
       (answer) => isHere && setSeen({ answer, failure: null }),

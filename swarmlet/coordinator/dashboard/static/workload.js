@@ -1,7 +1,9 @@
 // One workload: its replicas, what all of them write, why each is where it is, and what can be done with it.
-import { html, useState } from "./vendor/preact.js";
+import { html, useRef, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { Advice, ago, cell, Facts, Failure, few, Loading, State, Sure, Table, useChange, useClock, useMay, useSome } from "./parts.js";
+import {
+  Advice, ago, cell, Facts, Failure, few, Loading, percent, size, State, Sure, Table, useAnswer, useChange, useClock, useMay, useSome,
+} from "./parts.js";
 import { asked } from "./asked.js";
 import { Logs } from "./logs.js";
 import { Problems } from "./problems.js";
@@ -40,7 +42,7 @@ export function Workload({ path: [ref] }) {
     ${waits && why}
     ${one.assignments.length > 0 && html`<h2>Output</h2>
       <${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} />
-      <h2>Replicas</h2><${Replicas} list=${one.assignments} at=${at} />`}
+      <h2>Replicas</h2><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} />`}
     ${!waits && why}
     <h2>Settings</h2><${Facts} of=${asked(one.spec)} />`;
 }
@@ -74,9 +76,12 @@ function Update({ of: { workload_id: id, update }, isOperator }) {
 
 function Actions({ of: one }) {
   const [replicas, setReplicas] = useState(null);
-  const [asking, setAsking] = useState(false);
+  const [asking, setAsking] = useState("");
   const [change, failure] = useChange();
   const path = `/v1/workloads/${one.workload_id}`;
+  const toggle = (title, kind) => html`<button type="button" class=${kind} aria-expanded=${asking === title}
+    onClick=${() => setAsking(asking === title ? "" : title)}>${title} ...</button>`;
+  const isSettled = !one.update || one.update.phase === "settled";
   const scale = async (event) => {
     event.preventDefault();
     if (await change("POST", `${path}/scale`, { replicas: Number(replicas) })) setReplicas(null);
@@ -87,20 +92,42 @@ function Actions({ of: one }) {
         <button disabled=${replicas === null || Number(replicas) === one.wanted}>Scale</button>`}
       ${one.spec.mode === "cron" ? html`<button type="button" onClick=${() => change("POST", `${path}/trigger`, {})}>Run now</button>`
     : html`<button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>Restart</button>`}
-      <button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Stop ...</button></form>
-    ${asking && html`<${Sure} text="All replicas of ${one.name} end." yes="Stop ${one.name}"
-      act=${() => change("POST", `${path}/stop`, {})} close=${() => setAsking(false)} />`}
+      ${isSettled && one.version > 1 && toggle("Go back")}${toggle("Stop", "danger")}</form>
+    ${asking === "Go back" && html`<${Sure} text="The deployment before this one comes back. Data in volumes stays as it is now."
+      yes="Go back" act=${() => change("POST", `${path}/update`, { action: "revert" })} close=${() => setAsking("")} />`}
+    ${asking === "Stop" && html`<${Sure} text="All replicas of ${one.name} end." yes="Stop ${one.name}"
+      act=${() => change("POST", `${path}/stop`, {})} close=${() => setAsking("")} />`}
     <${Failure} why=${failure} />`;
 }
 
+/** Returns the usage of a workload's replicas by their ids; the share of a core needs two measurements. */
+function useUsage(id) {
+  const [answer] = useAnswer(id && `/v1/workloads/${id}/usage`);
+  const last = useRef({ usage: new Map() });
+  if (!id) return new Map();
+  if (answer && answer !== last.current.answer) {
+    const withShare = (one) => {
+      const before = last.current.usage.get(one.assignment_id);
+      const isLater = before && one.at_s > before.at_s && one.cpu_s >= before.cpu_s;
+      return [one.assignment_id, { ...one, permille: isLater ? 1000 * (one.cpu_s - before.cpu_s) / (one.at_s - before.at_s) : null }];
+    };
+    last.current = { answer, usage: new Map(answer.items.map(withShare)) };
+  }
+  return last.current.usage;
+}
+
+const memoryOf = ({ memory_mb: used, memory_limit_mb: most }) => [used, most].filter(Boolean).map((mb) => size(mb * 1e6)).join(" of ");
+
 /** Replicas that are not well come first, and those that have ended last. */
-function Replicas({ list, at }) {
+function Replicas({ id, list, at }) {
+  const usage = useUsage(list.filter((place) => place.state === "running").length <= SHOWN && id); // each of their devices is asked
+  const used = (place) => (place.state === "running" && usage.get(place.assignment_id)) || {};
   const rank = (place) => (OVER.includes(place.state) ? 2 : stateOf(place) === "running" ? 1 : 0);
   const [shown, more] = useSome([...list].sort((a, b) => rank(a) - rank(b)), SHOWN);
-  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Restarts", "Deployment", "Why"]}>
+  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Processor", "Memory", "Restarts", "Deployment", "Why"]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
         ${cell("Device", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
-        ${cell("Since", ago(one.since_ms, at))}${cell("Restarts", one.restarts)}${cell("Deployment", one.version)}
-        ${cell("Why", one.reason, "text")}</tr>`)}<//>
+        ${cell("Since", ago(one.since_ms, at))}${cell("Processor", percent(used(one).permille))}${cell("Memory", memoryOf(used(one)) || "–")}
+        ${cell("Restarts", one.restarts)}${cell("Deployment", one.version)}${cell("Why", one.reason, "text")}</tr>`)}<//>
     ${more}`;
 }

@@ -1,0 +1,170 @@
+// What the cluster keeps for its apps: volumes with their backups and moves, pushed images, and secrets.
+import { html, useEffect, useState } from "./vendor/preact.js";
+import { useTopic } from "./wire.js";
+import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Sure, Table, useAnswer, useChange, useClock, useMay, useSome } from "./parts.js";
+
+const SHOWN = 100;
+const TRANSFER_MS = 1000;
+const part = encodeURIComponent;
+
+export function Storage({ path: [which = ""] }) {
+  const isAdmin = useMay()("admin");
+  const link = (name, title) => html`<a href="#/storage${name && `/${name}`}" aria-current=${which === name ? "page" : undefined}>${title}</a>`;
+  const Page = which === "images" ? Images : which === "secrets" ? Secrets : Volumes;
+  return html`<h1>Storage</h1>
+    <nav class="choice" aria-label="Storage">${link("", "Volumes")}${link("images", "Images")}${isAdmin && link("secrets", "Secrets")}</nav>
+    <${Page} />`;
+}
+
+/** Returns a button that asks before it removes something, the question, and why a removal was refused. */
+function useRemoval(again) {
+  const [asked, setAsked] = useState(null);
+  const [change, failure] = useChange();
+  const button = (name, text, path) => html`<button type="button" class="danger" aria-label="Remove ${name} ..."
+    onClick=${() => setAsked({ name, text, path })}>Remove ...</button>`;
+  return [button, html`${asked && html`<${Sure} key=${asked.path} text=${asked.text} yes="Remove ${asked.name}" close=${() => setAsked(null)}
+    act=${async () => await change("DELETE", asked.path) && again()} />`}<${Failure} why=${failure} />`];
+}
+
+const usersOf = (one) => few(one.used_by, 3) || "nothing";
+
+// ---- volumes
+
+function Volumes() {
+  const [found, failure, again] = useAnswer("/v1/volumes");
+  const [transfers, , askTransfers] = useAnswer("/v1/transfers");
+  const isBusy = Boolean(transfers?.items.some((one) => !one.ended));
+  useEffect(() => {
+    const id = isBusy && setInterval(askTransfers, TRANSFER_MS);
+    return () => { if (id) { clearInterval(id); again(); } };
+  }, [isBusy]);
+  const owners = new Map();
+  for (const one of found?.items || []) owners.set(one.app || one.workload, [...(owners.get(one.app || one.workload) || []), one]);
+  const [shown, more] = useSome([...owners].sort(([a], [b]) => inOrder(a, b)), SHOWN / 5);
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  return html`<${Failure} why=${failure} />
+    <div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-5).reverse().map((one) => html`
+      <li key=${one.id}><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
+        ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[one.stage, ...one.warnings].join("; ")}</li>`)}</ul>`}</div>
+    ${owners.size === 0 && html`<p class="quiet">No app has a volume yet</p>`}
+    ${shown.map(([name, list]) => html`<${Owner} key=${name} name=${name} list=${list} silent=${found.silent}
+      again=${() => { again(); askTransfers(); }} />`)}${more}`;
+}
+
+/** The volumes of one application, or of a workload that has none. */
+function Owner({ name, list, silent, again }) {
+  const [open, setOpen] = useState("");
+  const [remove, question] = useRemoval(again);
+  const [shown, more] = useSome(list, SHOWN);
+  const at = useClock(30000);
+  const may = useMay();
+  const toggle = (title) => html`<button type="button" aria-label="${title} ${name} ..." aria-expanded=${open === title}
+    onClick=${() => setOpen(open === title ? "" : title)}>${title} ...</button>`;
+  const Form = open === "Move" ? Move : Backup;
+  const removal = (one) => remove(`${one.name} of ${one.service || one.workload} on ${one.node}`,
+    one.lost ? "Its lost data is given up, and its app begins empty." : `Its ${size(one.size)} of data are destroyed for good.`,
+    `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`);
+  return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
+      <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
+    ${open && html`<${Form} name=${name} list=${list} begun=${() => { setOpen(""); again(); }} />`}${question}
+    <${Table} name="Volumes of ${name}" columns=${["Volume", "Of", "Device", "Size", "Last used", "Last backup", "Action"]}>
+      ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.name}</th>
+        ${cell("Of", `${one.service || one.workload}${one.replica ? `, replica ${one.replica}` : ""}`)}
+        ${cell("Device", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
+        ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
+        ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
+        ${cell("Last backup", one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago` : "never")}
+        <td>${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
+}
+
+/** Begins a transfer with one of some choices, each a title and a request. */
+function Transfer({ label, choices, path, verb, begun, children }) {
+  const [change, failure] = useChange();
+  const submit = async (event) => {
+    event.preventDefault();
+    if (await change("POST", path, new Map(choices).get(event.target.elements.choice.value))) begun();
+  };
+  return html`<form class="panel steps" onSubmit=${submit}>${children}
+    ${choices.length > 0 && html`<label>${label} <select name="choice">${choices.map(([title]) => html`<option key=${title} value=${title}>${title}</option>`)}</select></label>
+      <button class="primary">${verb}</button>`}<${Failure} why=${failure} /></form>`;
+}
+
+function Backup({ name, begun }) {
+  const [found, failure] = useAnswer("/v1/folders");
+  if (!found) return html`<${Failure} why=${failure} />`;
+  const choices = found.items.filter((one) => !one.read_only)
+    .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
+  return html`<${Transfer} label="Into the folder" choices=${choices} path="/v1/backups/${part(name)}" verb="Back up" begun=${begun}>
+    ${choices.length === 0 && html`<p>No device lends a folder for it (<code>SWARM_FOLDERS</code>).</p>`}
+    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p><//>`;
+}
+
+function Move({ name, list, begun }) {
+  const { rows } = useTopic("node-states");
+  const fits = (node) => node.state === "ready" && node.availability === "active" && !list.every((one) => one.node_uid === node.node_uid);
+  const names = [...(rows?.values() || [])].filter(fits).map((node) => node.name).sort(inOrder);
+  return html`<${Transfer} label="To the device" choices=${names.map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
+    <p>${rows && names.length === 0 ? "No other device takes work." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
+}
+
+// ---- images
+
+function Images() {
+  const [found, failure, again] = useAnswer("/v1/images");
+  const [remove, question] = useRemoval(again);
+  const [shown, more] = useSome(found?.items || [], SHOWN);
+  const at = useClock(30000);
+  const isOperator = useMay()("operator");
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  return html`<${Failure} why=${failure} />${question}
+    ${shown.length > 0 && html`<${Table} name="Images" columns=${["Image", "Size", "For", "Pushed", "Used by", "Action"]}>
+      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>${cell("Size", size(one.size))}
+        ${cell("For", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${one.pushed_by}`)}${cell("Used by", usersOf(one))}
+        <td>${isOperator && !one.used_by.length && remove(one.name, "Devices can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
+      </tr>`)}<//>${more}`}
+    <p>An image of your machine runs on every device without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
+}
+
+// ---- secrets
+
+const base64Of = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+
+function Secrets() {
+  const [found, failure, again] = useAnswer("/v1/secrets");
+  const [remove, question] = useRemoval(again);
+  const [shown, more] = useSome(found?.items || [], SHOWN);
+  const at = useClock(30000);
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  return html`<${Failure} why=${failure} />${question}
+    ${shown.length > 0 && html`<${Table} name="Secrets" columns=${["Secret", "Set", "Used by", "Action"]}>
+      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>
+        ${cell("Set", `${ago(one.set_ms, at)} ago by ${one.set_by}`)}${cell("Used by", usersOf(one))}
+        <td>${!one.used_by.length && remove(one.name, "Nobody can bring its value back.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
+    <h2>Set a secret</h2><${NewSecret} known=${found.items} again=${again} />`;
+}
+
+/** The value stays in its box alone, and leaves that when it is set. */
+function NewSecret({ known, again }) {
+  const [name, setName] = useState("");
+  const [told, setTold] = useState("");
+  const [change, failure] = useChange();
+  const before = known.find((one) => one.name === name.trim());
+  const submit = async (event) => {
+    event.preventDefault();
+    const box = event.target.elements.secret;
+    setTold("");
+    const set = await change("PUT", `/v1/secrets/${part(name.trim())}`, { value: base64Of(box.value) });
+    if (!set) return;
+    box.value = "";
+    setName("");
+    setTold(`${set.name} ${set.is_same ? "had this value" : "is set"}${set.updated.length ? `; ${few(set.updated, 3)} will get it` : ""}.`);
+    again();
+  };
+  const plain = { spellcheck: false, autocapitalize: "none", autocomplete: "off", required: true };
+  return html`<form class="panel steps whole-width" onSubmit=${submit}>
+    <label>Name <input ...${plain} value=${name} pattern=".*[^. ].*" onInput=${(event) => setName(event.target.value)} /></label>
+    <label>Value, which is never shown again <textarea ...${plain} name="secret" rows="3" /></label>
+    ${before?.used_by.length > 0 && html`<p>A new value updates ${counted(before.used_by.length, "workload")}: ${usersOf(before)}.</p>`}
+    <button class="primary">${before ? "Replace it" : "Set it"}</button>
+    <${Failure} why=${failure} /></form><p role="status">${told}</p>`;
+}
