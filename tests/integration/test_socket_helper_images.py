@@ -45,6 +45,8 @@ def test_the_last_node_of_an_engine_takes_the_image_along(tmp_path: Path, progra
             waits = ["sh", "-c", "httpd -p 80; trap exit TERM; sleep 999 & wait"]
             common = {"image": image, "command": waits, "update": {"healthy_for": "1s"}}
             workloads = {name: {**common, "constraints": [f"name=={name}"]} for name in agents}
+            # One agent first: two that import the image together take its name from each other.
+            home.deploy({"app": "shop", "workloads": dict.fromkeys(("left", "beside"), workloads["left"])})
             home.deploy({"app": "shop", "workloads": workloads})
             (current,) = helpers()
             assert "earlier" not in current

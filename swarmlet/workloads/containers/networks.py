@@ -42,6 +42,8 @@ LABEL_RANGE: Final = "stratoswarm.range"
 PREFIX: Final = 23
 #: More containers than start at the same time.
 _RECENT: Final = 48
+#: Tries to get a part of a range, which another agent of the engine may take first.
+_TRIES: Final = 8
 _NO_RANGE: Final = re.compile("address pool|free subnet")
 _NO_RANGE_LEFT: Final = (
     "its other networks have all addresses; on the node  docker network prune  frees some, then restart it"
@@ -58,6 +60,8 @@ class ApplicationNetworks:
         self._node = node
         #: A network is not removed while a container is created in it.
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        #: Networks that are created together would choose the same part of a range.
+        self._making = asyncio.Lock()
         #: The last addresses that were given, each with its replica: Podman lists none before a start.
         self._recent: defaultdict[str, deque[tuple[str, str]]] = defaultdict(lambda: deque(maxlen=_RECENT))
         #: Returns the service addresses in the network of an application.
@@ -94,7 +98,8 @@ class ApplicationNetworks:
                     detail=f"the application {app} needs a network, and this engine has none",
                 )
             try:
-                await self._make(self.name_of(app), labels)
+                async with self._making:
+                    await self._make(self.name_of(app), labels)
             except SwarmletError as refusal:
                 if not _NO_RANGE.search(str(refusal.fields.get("detail"))):
                     raise
@@ -184,23 +189,25 @@ class ApplicationNetworks:
         usual = next((network["Options"] or {} for network in networks if network["Name"] == "bridge"), {})
         if not self._engine.podman and usual.get(_MTU, "1500") != "1500":
             body["Options"] = {_MTU: usual[_MTU]}
-        ranges = {(network["Labels"] or {}).get(LABEL_RANGE, "") for network in networks} - {""}
-        if self._engine.podman or not await self._make_part(body, ranges, _subnets(networks)):
-            await self._engine.ask("/networks/create", "POST", body)
-        if self._engine.podman or ranges:
-            return
-        # The engine chose a range that this machine does not use: give the application a part of it.
-        whole = _subnets([await self._engine.ask(f"/networks/{name}")])
-        if free_subnet(whole, ()) is not None:
-            await self._engine.ask(f"/networks/{name}", "DELETE")
-            if not await self._make_part(body, whole, _subnets(networks)):
+        refused: list[str] = []  # the engine does not list a network that it is still creating
+        for _ in range(0 if self._engine.podman else _TRIES):
+            ranges = {(network["Labels"] or {}).get(LABEL_RANGE, "") for network in networks} - {""}
+            if not ranges:  # the engine chooses a range that this machine does not use
                 await self._engine.ask("/networks/create", "POST", body)
+                ranges = {*_subnets([await self._engine.ask(f"/networks/{name}")])}
+                if free_subnet(ranges, ()) is None:
+                    return
+                await self._engine.ask(f"/networks/{name}", "DELETE")
+            if (part := free_subnet(ranges, [*_subnets(networks), *refused])) is None:
+                break
+            if await self._make_part(body, part):
+                return
+            refused.append(part.subnet)
+            networks = await self._engine.ask("/networks")
+        await self._engine.ask("/networks/create", "POST", body)
 
-    async def _make_part(self, body: Mapping[str, Any], ranges: Iterable[str], taken: Iterable[str]) -> bool:
-        """Create a network in a free part of a range; return whether the engine did."""
-        part = free_subnet(ranges, taken)
-        if part is None:
-            return False
+    async def _make_part(self, body: Mapping[str, Any], part: Part) -> bool:
+        """Create a network in a part of a range; return whether the engine did."""
         labels = {**body["Labels"], LABEL_RANGE: part.whole}
         ipam = {"Driver": "default", "Config": [{"Subnet": part.subnet}]}
         try:

@@ -1,0 +1,39 @@
+"""The networks of applications on a real Docker."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.networks import PREFIX, ApplicationNetworks
+from swarmlet.workloads.driver_protocol import Node
+from tests.integration import own_engines as own
+
+pytestmark = [pytest.mark.docker, pytest.mark.netns]
+
+
+def test_networks_that_two_agents_create_together_all_get_a_part_of_a_range() -> None:
+    own.lacking("dockerd", "busybox")
+
+    async def subnet(networks: ApplicationNetworks, app: str) -> str:
+        async with networks.held(app):
+            return await networks.subnet(app)
+
+    async def subnets(path: str, name: str, apps: str) -> list[str]:
+        engine = Engine(path, node := Node("cluster", name, name))
+        try:
+            networks = ApplicationNetworks(engine, node)
+            return await asyncio.gather(*(subnet(networks, app) for app in apps))
+        finally:
+            await engine.close()
+
+    async def both(path: str) -> tuple[list[str], list[str]]:
+        return await asyncio.gather(subnets(path, "left", "abcd"), subnets(path, "right", "abcd"))
+
+    with own.cell() as cell:
+        own.with_shell(cell, path := own.dockerd(cell, bridges=True))  # which waits for the engine
+        asyncio.run(subnets(str(path), "first", "a"))
+        left, right = asyncio.run(both(str(path)))
+    assert [one.partition("/")[2] for one in {*left, *right}] == [str(PREFIX)] * 8
