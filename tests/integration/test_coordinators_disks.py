@@ -12,7 +12,7 @@ import pytest
 
 from tests.integration.asking import requested
 from tests.integration.harness import eventually
-from tests.integration.hostile import fill, small_disk, spoil, take_room
+from tests.integration.hostile import fill, small_disk, spoil
 from tests.integration.three import NAMES, three
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(240)]
@@ -54,9 +54,9 @@ def test_while_all_disks_are_full_commands_say_that_nothing_starts_and_logs_say_
         for name in NAMES:
             disks.enter_context(small_disk(tmp_path / name, "64m"))
         group = disks.enter_context(three(tmp_path))
-        fillers = [take_room(place) for place in group.places.values()]
-        for filler in fillers:  # too little to lead, and enough for a record
-            os.truncate(filler, filler.stat().st_size - (2 << 20))
+        fillers = [place / "filler" for place in group.places.values()]
+        for filler in fillers:  # too little to lead, and at every moment enough for a record
+            filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - (2 << 20)))
         no_room = "nothing new starts until a disk has room"
         eventually(lambda: no_room in group.stratoswarm("cluster", "members").stderr, "members saying it")
         group.leader()
