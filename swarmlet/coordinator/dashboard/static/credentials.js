@@ -9,8 +9,9 @@ const random = (length) => crypto.getRandomValues(new Uint8Array(length));
 const hash = async (data) => new Uint8Array(await crypto.subtle.digest("SHA-256", data));
 
 /** Returns bytes as JSON has them. */
-const packed = (data) => btoa(String.fromCharCode(...data));
-const unpacked = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+/** Returns bytes as base64, and the other way round. */
+export const packed = (data) => btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(""));
+export const unpacked = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
 /** Returns bytes as addresses have them (RFC 4648, section 5). */
 const plain = (data) => packed(data).replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
 const fromPlain = (text) => unpacked(text.replaceAll("-", "+").replaceAll("_", "/"));

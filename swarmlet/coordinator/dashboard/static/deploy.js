@@ -2,6 +2,7 @@
 import { html, useRef, useState } from "./vendor/preact.js";
 import { ask, askLines, Refusal, useTopic } from "./wire.js";
 import { cell, Failure, Table, useAnswer } from "./parts.js";
+import { unpacked } from "./credentials.js";
 import { Problems } from "./problems.js";
 import { App } from "./work.js";
 
@@ -13,7 +14,6 @@ const CHANGES = {
 // Kept while one looks at other pages, and never stored: it may have passwords.
 let draft = { text: "", variables: "", project: "" };
 
-const bytesOf = (base64) => Uint8Array.from(atob(base64), (one) => one.charCodeAt(0));
 const setSecret = (name, value, more) => ask("PUT", `/v1/secrets/${encodeURIComponent(name)}`, { value, update: false, ...more });
 
 /** Returns a request with the secrets that would change, for a dry run or a fetch of images. */
@@ -37,7 +37,7 @@ async function check(given, prune) {
 async function deploy(checked, tell) {
   const { request, secrets, contents } = checked;
   for (const [digest, data] of Object.entries(contents)) {
-    const bytes = bytesOf(data);
+    const bytes = unpacked(data);
     await ask("PUT", `/v1/content/${digest}?offset=0&size=${bytes.length}`, bytes);
   }
   const warnings = [];

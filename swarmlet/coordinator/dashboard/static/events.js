@@ -1,7 +1,7 @@
 // What happened to nodes, newest first, and who changed what.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
-import { ago, cell, Failure, Loading, stateName, Table, useClock } from "./parts.js";
+import { ago, cell, Failure, Loading, stateName, Table, Tabs, useClock } from "./parts.js";
 import { Find, found } from "./search.js";
 
 const PAGE = 100;
@@ -9,9 +9,8 @@ const PAGE = 100;
 const ACTIONS = { "readmit-node": "changed what a device may be given" };
 
 export function Events({ path: [which], query }) {
-  const link = (name, title) => html`<a href="#/events${name && `/${name}`}" aria-current=${(which || "") === name ? "page" : undefined}>${title}</a>`;
   return html`<h1>Events</h1>
-    <nav class="choice" aria-label="Events">${link("", "What happened")}${link("changes", "Who changed what")}</nav>
+    <${Tabs} page="events" name="Events" current=${which} of=${[["", "What happened"], ["changes", "Who changed what"]]} />
     ${which === "changes" ? html`<${Changes} />` : html`<${Happened} query=${query} />`}`;
 }
 

@@ -189,6 +189,10 @@ export function Bar({ permille, warns }) {
     <rect class=${tone} width=${permille || 0} height="1" /></svg>`;
 }
 
+/** The links to the parts of a page, each a word of the address and a title; the first has no word. */
+export const Tabs = ({ page, name, current, of }) => html`<nav class="choice" aria-label=${name}>${of.map(([word, title]) => html`
+  <a href="#/${page}${word && `/${word}`}" aria-current=${(current || "") === word ? "page" : undefined}>${title}</a>`)}</nav>`;
+
 /** A table with a title for each column; on a narrow screen each row stands for itself. Its rows are made of `cell`. */
 export function Table({ name, columns, children }) {
   return html`<div class="wide" tabindex="0" role="region" aria-label=${name}><table class="list">

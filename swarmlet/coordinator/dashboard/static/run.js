@@ -1,7 +1,7 @@
 // Starts work: an image or a script by a form, or a pasted file.
 import { html, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { Command, Failure, useChange } from "./parts.js";
+import { Command, Failure, Tabs, useChange } from "./parts.js";
 import { Deploy } from "./deploy.js";
 import { openQuote, words } from "./shell.js";
 
@@ -10,9 +10,8 @@ const FIRST_PORT = 8081;
 const NOT_STARTED = "Nothing was started";
 
 export function Run({ path: [which] }) {
-  const link = (name, title) => html`<a href="#/run${name && `/${name}`}" aria-current=${(which || "") === name ? "page" : undefined}>${title}</a>`;
   return html`<h1>Run an app</h1>
-    <nav class="choice" aria-label="Run an app">${link("", "An image or a command")}${link("file", "A Compose file")}</nav>
+    <${Tabs} page="run" name="Run an app" current=${which} of=${[["", "An image or a command"], ["file", "A Compose file"]]} />
     <${which === "file" ? Deploy : Form} />`;
 }
 

@@ -1,7 +1,8 @@
 // What the cluster keeps for its apps: volumes with their backups and moves, pushed images, and secrets.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Sure, Table, useAnswer, useChange, useClock, useMay, useSome } from "./parts.js";
+import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Sure, Table, Tabs, useAnswer, useChange, useClock, useMay, useSome } from "./parts.js";
+import { packed } from "./credentials.js";
 
 const SHOWN = 100;
 const TRANSFER_MS = 1000;
@@ -9,10 +10,9 @@ const part = encodeURIComponent;
 
 export function Storage({ path: [which = ""] }) {
   const isAdmin = useMay()("admin");
-  const link = (name, title) => html`<a href="#/storage${name && `/${name}`}" aria-current=${which === name ? "page" : undefined}>${title}</a>`;
   const Page = which === "images" ? Images : which === "secrets" ? Secrets : Volumes;
   return html`<h1>Storage</h1>
-    <nav class="choice" aria-label="Storage">${link("", "Volumes")}${link("images", "Images")}${isAdmin && link("secrets", "Secrets")}</nav>
+    <${Tabs} page="storage" name="Storage" current=${which} of=${[["", "Volumes"], ["images", "Images"], ...(isAdmin ? [["secrets", "Secrets"]] : [])]} />
     <${Page} />`;
 }
 
@@ -127,8 +127,6 @@ function Images() {
 
 // ---- secrets
 
-const base64Of = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
-
 function Secrets() {
   const [found, failure, again] = useAnswer("/v1/secrets");
   const [remove, question] = useRemoval(again);
@@ -153,7 +151,7 @@ function NewSecret({ known, again }) {
     event.preventDefault();
     const box = event.target.elements.secret;
     setTold("");
-    const set = await change("PUT", `/v1/secrets/${part(name.trim())}`, { value: base64Of(box.value) });
+    const set = await change("PUT", `/v1/secrets/${part(name.trim())}`, { value: packed(new TextEncoder().encode(box.value)) });
     if (!set) return;
     box.value = "";
     setName("");
