@@ -68,11 +68,10 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     request = _request_for(options, before, node)
     if home in {"", node.name}:
         _fetch_image(api, request(node.name), reporter)
-    home = home or node.name
-    if home != node.name and options.leave_volumes:
+    elif options.leave_volumes:
         change, *_ = api.deployments.apply(request(node.name)).items
         api.workloads.migrate(change.workload_id, MigrateRequest(node=node.name, leave_volumes=True))
-    elif home != node.name:
+    else:
         if before is not None and before.kind is not request("").workloads[0].kind:
             detail = "the certificates cannot move between an image and a program"
             raise usage_error(detail, _without_certificates(node.name))
