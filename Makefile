@@ -5,7 +5,7 @@ VENV := .venv/bin
 export PYTHON
 
 .DEFAULT_GOAL := all
-.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-network proof-ports proof-low-data proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
+.PHONY: all setup demo test test-rust test-python lint format docs site bench sim explore storm storm-coordinators proof-programs proof-boot proof-compose proof-today proof-packages proof-python proof-life proof-month proof-network proof-page proof-ports proof-low-data proof-kubectl proof-helm proof-openapi proof-restore proof-updates proof-cluster-update fuzz image images programs python-profile wheels help clean
 
 all: lint test ## Everything CI runs: lint, then all tests
 
@@ -90,6 +90,12 @@ proof-network: ## Ask three nodes behind two routers 200 times a second, through
 	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
 	eval "$$(scripts/caddy.sh)" && PROOF_NETWORK=$(BASE) scripts/engines.sh --image $(BASE) \
 		$(VENV)/python -m pytest -q -s tests/integration/test_network_proof.py
+
+proof-page: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
+proof-page: setup ## Use the dashboard from the first minute to 305 devices (root, after make programs) [PICTURES=folder]
+	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
+	PROOF_PAGE=$(BASE) STRATOSWARM=$(or $(STRATOSWARM),$(CURDIR)/dist/programs/stratoswarm) \
+		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/test_dashboard_proof.py
 
 proof-clouds: setup ## Take half of the nodes away under a batch of 2,000 tasks, with stand-ins for the providers
 	PROOF_CLOUDS=1 $(VENV)/python -m pytest -q -s tests/integration/test_clouds.py

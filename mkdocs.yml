@@ -53,6 +53,7 @@ nav:
       - Users: docs/remote.md
       - Several coordinators: docs/coordinators.md
       - Dashboard: docs/dashboard.md
+      - Notifications: docs/notifications.md
       - Monitoring: deploy/prometheus/README.md
       - Upgrades: docs/upgrade.md
       - Cluster recovery: docs/recovery.md

@@ -225,6 +225,17 @@ def data(names: Iterable[str], folder: Path) -> dict[str, bytes]:
     return {str(path.relative_to(folder)): path.read_bytes() for path in files}
 
 
+def find_plugins_in_zip(content: dict[str, bytes]) -> None:
+    """Let Apprise, if it is among ``content``, list its plugins where they are no files of a folder."""
+    name, listing = "apprise/manager.py", b"in os.listdir(module_path):"
+    if name not in content:
+        return
+    if content[name].count(listing) != 1:
+        sys.exit(f"image: {name} lists its plugins in another way\n  next: change image/assemble.py")
+    in_zip = b'in [one.name for one in __import__("pkgutil").iter_modules([module_path])]:'
+    content[name] = content[name].replace(listing, in_zip)
+
+
 def extensions(folders: Iterable[Path]) -> dict[str, Path]:
     """Return the shared objects of packages by the names under which they are imported."""
     found = {}
@@ -285,6 +296,7 @@ def main(target: str, given: Path, out: Path) -> None:
     base(first, given, shipped, image["program"])
 
     second, content = Layer(out / "packages"), members(of(*folders) | (standins - own), known)
+    find_plugins_in_zip(content)
     for name, path in compiled.items():
         if name.rpartition(".")[0] in {"", *found} and not without(name, left_out):
             second.extension(content, name, path)

@@ -1315,8 +1315,7 @@ class Code:
         "SWL-709", UsageError, Exit.USAGE,
         "the cluster does not answer other machines",
         NOTHING,
-        "start the coordinator with  STRATOSWARM_API=0.0.0.0  (port 7947), then invite again; a service by"
-        "  sudo stratoswarm up --at-boot --api 0.0.0.0",
+        "stratoswarm cluster api on  opens port 7947; then invite again",
     )
     INVITATION_OVER: Final = _entry(
         "SWL-710", RefusedError, Exit.REFUSED,
@@ -1528,6 +1527,16 @@ class Code:
         "SWL-748", UsageError, Exit.USAGE,
         "{path} is no release: {detail}",
         NOTHING, "name a release's stratoswarm-VERSION-PROCESSOR.tar.gz, or the folder that  make programs  fills",
+    )
+    RECEIVER_UNKNOWN: Final = _entry(
+        "SWL-749", NotFoundError, Exit.NOT_FOUND,
+        "there is no receiver of notifications called {name}",
+        NOTHING, "stratoswarm notify ls",
+    )
+    TRIAL_NOT_DELIVERED: Final = _entry(
+        "SWL-750", WorkError, Exit.FAILED,
+        "{name} did not take the trial: {why}",
+        NOTHING, "stratoswarm notify add {name}  gives it another URL",
     )
     INTERNAL: Final = _entry(
         "SWL-799", SwarmletError, Exit.FAILED,

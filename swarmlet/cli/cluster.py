@@ -21,16 +21,21 @@ from swarmlet.config.cluster_settings import SETTINGS
 from swarmlet.config.load import find_place
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.system import portable
+from swarmlet.system.installation import AS_SENDER
 
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
 #: The command that a group stands for when it is typed alone.
-_DEFAULT_COMMANDS = {"domains": "ls", "problems": "ls"}
+_DEFAULT_COMMANDS = {"domains": "ls", "notify": "ls", "problems": "ls"}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run ``stratoswarm`` with ``argv`` and return its exit code."""
     words = list(sys.argv[1:] if argv is None else argv)
+    if words == [AS_SENDER]:
+        from swarmlet.coordinator.notifications import sender  # noqa: PLC0415 - only the coordinator asks
+
+        return sender.main()
     hide_tokens()
     portable.prepare_output()
     return guarded(words, lambda: _run(words))
@@ -118,6 +123,7 @@ def build() -> Parser:
     _templates(commands)
     _python(commands)
     _problems(commands)
+    _notify(commands)
     _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads")
     _admin(commands, "logs", "admin.workloads.logs.add_logs", "show what a workload wrote")
     _admin(commands, "exec", "admin.workloads.exec_command.add_exec", "run a command inside a replica")
@@ -237,6 +243,7 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.pairing.add_discovery",
         "turn on or off that devices without a token may ask to join",
     )
+    _admin(group, "api", "admin.api_port.add_api", "turn on or off that other machines may use the cluster")
     _admin(group, "rotate-key", "admin.secrets.add_rotate", "encrypt secrets and environments with a new key")
     token = add_group(group, "token", "list, show and revoke join tokens")
     _admin(token, "ls", "admin.tokens.add_ls", "list join tokens")
@@ -265,6 +272,14 @@ def _problems(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "problems", "show what is wrong, by cause")
     _admin(group, "ls", "admin.problems.add_ls", "list problems, the worst first; so does  problems  alone")
     _admin(group, "dismiss", "admin.problems.add_dismiss", "hide a problem until it happens again")
+
+
+def _notify(commands: argparse._SubParsersAction[Parser]) -> None:
+    group = add_group(commands, "notify", "be told of problems by mail, ntfy, Slack, Discord or Telegram")
+    _admin(group, "add", "admin.notify.add_add", "add a receiver, or give it another URL")
+    _admin(group, "ls", "admin.notify.add_ls", "list receivers without their URLs; so does  notify  alone")
+    _admin(group, "test", "admin.notify.add_test", "send receivers a trial")
+    _admin(group, "rm", "admin.notify.add_rm", "remove receivers")
 
 
 def _images(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -338,10 +353,11 @@ def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.workloads.scale.add_status",
         "show how far the update is, or how the last one ended",
     )
+    _admin(group, "history", "admin.workloads.history.add_history", "list the last versions of a workload")
     for action, text in (
         ("pause", "pause the update"),
         ("resume", "continue a paused update"),
-        ("revert", "go back to the version before the update"),
+        ("revert", "go back to the version before the update, or to an earlier one"),
     ):
         _admin(group, action, "admin.workloads.scale.add_steer", text, action=action)
 

@@ -411,3 +411,13 @@ def add_output(parser: argparse.ArgumentParser, formats: Sequence[str] = FORMATS
     parser.add_argument(
         "--output", "-o", choices=formats, default="table", help="output format (default: table)"
     )
+
+
+class CommaList(argparse.Action):
+    """Joins the values of a repeated option with commas."""
+
+    def __call__(
+        self, _parser: object, namespace: argparse.Namespace, value: object, _: object = None
+    ) -> None:
+        """Add a value to those before it."""
+        setattr(namespace, self.dest, ",".join(filter(None, (getattr(namespace, self.dest), str(value)))))

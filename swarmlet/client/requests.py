@@ -15,9 +15,11 @@ from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.membership import Availability
 from swarmlet.model.network_spec import Domain, PodNetwork, Proxy, Service, ServicePort, Upstream
 from swarmlet.model.node_updates import NodeUpdateRequest
+from swarmlet.model.notifications import ReceiverRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.people import (
+    ApiPortRequest,
     CredentialRequest,
     Granted,
     GrantRequest,
@@ -77,12 +79,14 @@ from swarmlet.model.spec import (
     Volume,
 )
 from swarmlet.model.update_policy import OnFailure, Order
+from swarmlet.model.versions import RollbackRequest
 from swarmlet.model.views import Goal
 from swarmlet.model.workload import Kind, OneOff, OnPartition, Resources, RestartPolicy
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
 __all__ = [
     "Access",
+    "ApiPortRequest",
     "ApproveRequest",
     "AttachRequest",
     "Availability",
@@ -146,12 +150,14 @@ __all__ = [
     "Pushed",
     "ReadmitRequest",
     "ReadyCheck",
+    "ReceiverRequest",
     "Release",
     "RenameRequest",
     "Resources",
     "RestartPolicy",
     "RestoreRequest",
     "RevokeRequest",
+    "RollbackRequest",
     "ScaleRequest",
     "SecretRequest",
     "Service",

@@ -84,7 +84,8 @@ SETTINGS: tuple[Setting, ...] = (
         "api", parse.optional(parse.listener(7947), "off"), "off",
         "where the coordinator answers people and programs on other machines (HTTPS)",
         "with 0.0.0.0 it listens on port 7947 of every address of this machine. Everybody needs a token:  "
-        "stratoswarm users invite NAME  makes the first one. With off only this machine uses the cluster",
+        "stratoswarm users invite NAME  makes the first one. With off only this machine uses the cluster. "
+        "Without the setting it stays as  stratoswarm cluster api  or  up --api  said last",
         related="other machines reach it at the hosts of STRATOSWARM_ADVERTISE",
         flag="--api",
     ),

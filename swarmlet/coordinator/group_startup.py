@@ -99,7 +99,11 @@ async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Eve
                 path=str(config.directory),
                 detail="it has no authority for other machines",
             )
-        options = config.api or ApiWish(Address(config.options.bind, API_PORT))
+        options = (
+            config.api
+            or (config.api_switch and config.api_switch.remembered())
+            or ApiWish(Address(config.options.bind, API_PORT))
+        )
         authority = authority_of(stored, keys.data)
         credentials = (pem(authority.certificate), authority.key)
         to_nodes = PapersForNodes(config.directory, clock)

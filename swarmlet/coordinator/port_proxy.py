@@ -25,6 +25,7 @@ from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.network_state import opens_ports
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -148,7 +149,7 @@ class PortProxy:
             if entry.mdns and entry.publish and place_of(entry) in self._wanted
         }
 
-    def notes(self) -> list[str]:
+    def notes(self) -> list[Note]:
         """Return a warning for the coordinator and each node that can hardly take further connections."""
         holders = [("the coordinator", self.acceptor.shares, self.acceptor.limit, _MORE_ROOM)]
         for node_uid, shares in self.connections.shares.items():
@@ -157,8 +158,11 @@ class PortProxy:
             name = self._cluster.called(node_uid)
             holders.append((name, shares, limit or MOST_TO_PORTS, way if limit else "update its agent"))
         return [
-            f"{name} carries {shares.total} connections to published ports, and takes at most {limit};"
-            f" restart a workload that hangs, or {way}; {self._busiest(shares)}"
+            Note(
+                f"connections:{name}",
+                f"{name} carries {shares.total} connections to published ports, and takes at most {limit}",
+                step=f"restart a workload that hangs, or {way}; {self._busiest(shares)}",
+            )
             for name, shares, limit, way in holders
             if shares.is_nearly_full(limit)
         ]

@@ -18,6 +18,7 @@ from swarmlet._native import harden
 from swarmlet.clock import SystemClock
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import Loaded
+from swarmlet.coordinator.api.api_switch import ApiSwitch
 from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.host import process_limits
 from swarmlet.coordinator.host.addresses import ANY_IPV4, usual_bind
@@ -31,7 +32,7 @@ from swarmlet.coordinator.startup import serve
 from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model import coordinator_paths
-from swarmlet.model.address import parse_address
+from swarmlet.model.address import Address, parse_address
 from swarmlet.model.coordinator_updates import PROGRAM
 from swarmlet.system import installation, open_files
 from swarmlet.updates.parent import Parent
@@ -75,7 +76,8 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         announce=config.announce,
         gossip_ms=config.gossip_ms,
         logs_bytes=config.max_logs_mb * 1_000_000,
-        api=_api(config),
+        api=None if config.api is None else _api_at(config, parse_address(config.api)),
+        api_switch=ApiSwitch(directory, partial(_api_at, config), loaded.chosen("api")),
         local_logins=config.local_logins,
         agents_dir=_agents_dir(config),
         program=program,
@@ -124,11 +126,9 @@ def _agents_dir(config: ClusterConfig) -> Path | None:
     return None if program is None else Path(program).parent
 
 
-def _api(config: ClusterConfig) -> ApiWish | None:
-    """Return the address and the certificate of the API for other machines."""
-    if config.api is None:
-        return None
-    address, proxies = parse_address(config.api), Proxies(config.api_proxy, config.api_proxy_header)
+def _api_at(config: ClusterConfig, address: Address) -> ApiWish:
+    """Return the options of the API for other machines at an address."""
+    proxies = Proxies(config.api_proxy, config.api_proxy_header)
     if address.host == ANY_IPV4:  # all addresses, also of a machine that has IPv6 only
         address = address._replace(host=usual_bind())
     if config.api_cert is None or config.api_key is None:

@@ -10,17 +10,18 @@ import asyncio
 import contextlib
 import enum
 import logging
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Coroutine, Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec import UNSET
 
 from swarmlet._native import ServerTls
-from swarmlet.coordinator import pending_objects, proxy_start
-from swarmlet.coordinator.api import https_setup
-from swarmlet.coordinator.api.https_setup import ApiWish
+from swarmlet.coordinator import notification_start, pending_objects, proxy_start
+from swarmlet.coordinator.api.api_switch import ApiSwitch
+from swarmlet.coordinator.api.https_setup import ApiPort, ApiWish
 from swarmlet.coordinator.api.server import served
 from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.ca import Authority
@@ -47,6 +48,7 @@ from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.joining.pairings import Pairings
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import LogStore
+from swarmlet.coordinator.mesh import work_events
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
 from swarmlet.coordinator.nodes.connections import Connections, Peer, node_bytes, node_text
@@ -65,6 +67,7 @@ from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.nodes.secrets import Secrets
 from swarmlet.coordinator.nodes.singleton_hold import release_singletons
+from swarmlet.coordinator.notifications.outbox import Outbox
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.scheduling.load_sampler import LoadSampler
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
@@ -72,6 +75,7 @@ from swarmlet.coordinator.service_relay import ServiceRelay
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import local_names
 from swarmlet.coordinator.state.housekeeping import Housekeeping
+from swarmlet.coordinator.state.notes import Note, notes_of
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import queries
@@ -84,7 +88,7 @@ from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.updating.node_updates import NodeUpdates, UpdateParts
 from swarmlet.coordinator.updating.own_program import UNCHANGING, OwnProgram
 from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
-from swarmlet.coordinator.views.overview import FixedValues, overview
+from swarmlet.coordinator.views.overview import FixedValues, lost_volume_notes, overview
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
@@ -92,7 +96,7 @@ from swarmlet.link.local_nodes import is_here
 from swarmlet.link.messages import PROTOCOL_VERSION, Outranked, Settings
 from swarmlet.link.network_messages import ConnectWant
 from swarmlet.model import coordinator_paths
-from swarmlet.model.address import is_loopback, parse_address
+from swarmlet.model.address import Address, is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
 from swarmlet.model.views import ClusterView
 from swarmlet.system.port_holders import Use, mark
@@ -118,6 +122,7 @@ class CoordinatorConfig(NamedTuple):
     gossip_ms: int | None = None
     logs_bytes: int = 1_000_000_000
     api: ApiWish | None = None
+    api_switch: ApiSwitch | None = None
     local_logins: bool = False
     agents_dir: Path | None = None
     program: OwnProgram = UNCHANGING
@@ -152,7 +157,7 @@ class Coordinator:
         self._store = store
         self._clock = clock
         self._tasks, self._group = tasks, group
-        self._denied, self._api_authority = snapshot.denied, snapshot.api_authority
+        self._denied = snapshot.denied
         absence_ms = clock.wall_ms() - snapshot.recorded_ms
         self._return_ms = longest_return_ms(absence_ms, len(snapshot.nodes))
         self._started_ms = clock.wall_ms()
@@ -162,6 +167,8 @@ class Coordinator:
         self._listening = Listening()
         self._marks = contextlib.ExitStack()
         self._notes = list(config.notes)
+        self._api_notes: list[str] = []
+        self._outbox = Outbox()
         self._data_keys, self._keep_keys = keys.data, keys.files.keep_data_keys
         self._cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
         cluster.load(
@@ -205,6 +212,7 @@ class Coordinator:
         self._hub = hub = Hub(engine, mesh, clock, tasks, peers, state_writer.apply)
         self._members.on_removed(hub.removed)
         state_writer.on_changed(hub.changed)
+        state_writer.on_changed(partial(work_events.follow, hub.happenings, cluster))
         self._announcing = Announcing(
             self._announcement,
             config.options.bind,
@@ -254,7 +262,9 @@ class Coordinator:
             LoadSampler(cluster.loads, engine, clock).renew,
             fetch_image=partial(fetch_image, self._members),
         )
-        self._recording = Recording(cluster, self._members.heartbeats, clock)
+        self._recording = Recording(
+            cluster, self._members.heartbeats, clock, config.directory / coordinator_paths.HISTORY
+        )
         self._collecting = LogCollector(
             cluster,
             self._members.output,
@@ -279,6 +289,7 @@ class Coordinator:
     async def running(self) -> AsyncIterator[None]:
         """Run the coordinator for the length of an ``async with`` block."""
         loops: list[asyncio.Task[None]] = []
+        cleanup = contextlib.AsyncExitStack()
         try:
             self._listen(await self._prepare())
             path, notes = sockets.prepare(self._config.directory)
@@ -303,21 +314,13 @@ class Coordinator:
             self._members.on_lent = self._planning.wake
             self._planning.wake()
             self._publishing.begin()
-            api = self._config.api or (https_setup.LOCAL if self._config.local_logins else None)
-            services, outside = await https_setup.open_outside(
-                api, self._services(), self._api_authority, self._api_hosts
-            )
-            loops += [start(PullLoop(services).run()), start(self._transfers.run())]
-            loops += [
-                start(leased.run(services)),
-                start(proxy_start.run(services)),
-                start(problems.run(services)),
-            ]
-            loops += [start(self._node_updates.run()), start(pending_objects.run(services))]
+            port = await cleanup.enter_async_context(self._api_port())
+            services = port.services
+            loops += map(start, self._operations(services))
             if self._group is not None:
                 self._group.on_changed = self._members.resettle
                 loops.append(start(self._group.lead(self._listening.endpoints, self._cluster)))
-            async with served(services, path), outside, self._deciding():
+            async with served(services, path), cleanup, self._deciding():
                 self._log_ready()
                 self._config.program.parent.connected()
                 yield
@@ -328,6 +331,7 @@ class Coordinator:
                     await self._housekeeping.count()
         finally:
             self._stopping = True
+            await cleanup.aclose()
             self._leases.stop()
             self._members.grants.stop()
             self._publishing.stop()
@@ -337,6 +341,31 @@ class Coordinator:
             await self._link.stop()
             await self._downloads.stop()
             self._enrollment.close()
+
+    def _operations(self, services: Services) -> Iterator[Coroutine[Any, Any, None]]:
+        """Yield the loops that act by themselves."""
+        yield from (PullLoop(services).run(), self._transfers.run(), self._node_updates.run())
+        yield from (module.run(services) for module in (leased, proxy_start, problems, pending_objects))
+        if not self._is_trial:  # the nodes of the real cluster are not down
+            yield notification_start.run(services)
+
+    @contextlib.asynccontextmanager
+    async def _api_port(self) -> AsyncIterator[ApiPort]:
+        """Keep the port for other machines open or closed, as its switch says, during a block."""
+        config, switch = self._config, self._config.api_switch
+
+        async def turn(address: Address | None) -> str:
+            note = await switch.turn(port, config.api, address) if switch else ""
+            self._api_notes = []
+            return note
+
+        services = replace(self._services(), switch_api=switch and turn)
+        async with ApiPort(services, self._api_hosts, has_local_logins=config.local_logins) as port:
+            if switch is None:
+                await port.open(config.api)
+            else:
+                self._api_notes = await switch.begin(port, config.api)
+            yield port
 
     @contextlib.asynccontextmanager
     async def _deciding(self) -> AsyncIterator[None]:
@@ -454,6 +483,8 @@ class Coordinator:
             mint=self._mint,
             overview=self._overview,
             stopping=asyncio.Event(),
+            notes=self._all_notes,
+            outbox=self._outbox,
             troubles=self._troubles,
             mesh=self._hub,
             pairing=self._pairing,
@@ -487,15 +518,12 @@ class Coordinator:
         return tuple(parse_address(endpoint).host for endpoint in self._listening.endpoints)
 
     async def _overview(self) -> ClusterView:
-        tokens = await self._store.read(queries.ephemeral_tokens)
-        down = await self._store.read(queries.down_ephemeral_nodes)
-        of_groups = ephemeral_notes(tokens, down, self._clock.wall_ms())
         facts = FixedValues(
             directory=str(self._config.directory),
             fingerprint=f"SHA256:{self._leaf.authority.pin.hex()}",
             endpoints=self._listening.endpoints,
             listeners=self._listening.bound,
-            notes=(*self._notes, *self._troubles(), *of_groups),
+            notes=tuple(map(str, await self._own_notes())),
             started_ms=self._started_ms,
             heartbeat_ms=self._config.terms.heartbeat_ms,
             lease_ms=self._config.terms.lease_ms,
@@ -510,24 +538,36 @@ class Coordinator:
         names = {name: LocalName(port) for name, port in self._publishing.names().items()}
         return names | local_names(self._cluster, directory.proxies, directory.sites)
 
+    async def _all_notes(self) -> list[Note]:
+        return [*await self._own_notes(), *lost_volume_notes(self._cluster)]
+
+    async def _own_notes(self) -> list[Note]:
+        """Return the notes of the start, of the parts, and of ephemeral nodes."""
+        tokens = await self._store.read(queries.ephemeral_tokens)
+        down = await self._store.read(queries.down_ephemeral_nodes)
+        of_groups = ephemeral_notes(tokens, down, self._clock.wall_ms())
+        return [*notes_of("start", self._notes), *self._notes_of_parts(), *of_groups]
+
     def _troubles(self) -> tuple[str, ...]:
+        return tuple(map(str, self._notes_of_parts()))
+
+    def _notes_of_parts(self) -> list[Note]:
         """Return the current problems that can be solved while this coordinator runs."""
-        machine = "" if self._group is None else f"the coordinator {self._group.own_name()}: "
-        clock = () if (note := self._clock.note) is None else (machine + note,)
-        network = () if self._is_trial else self._listening.troubles
-        notes_of_parts = (self._leaf.notes, self._announcing.notes, self._hub.notes, self._transfers.notes())
-        troubles = [*clock, *network, *(note for notes in notes_of_parts for note in notes)]
-        troubles += (*self._node_updates.notes(), *self._publishing.notes())
-        troubles += () if self._group is None else self._group.notes()
+        group = self._group
+        machine = "" if group is None else f"the coordinator {group.own_name()}: "
+        notes = [] if (clock := self._clock.note) is None else [Note("clock", machine + clock)]
+        network = () if self._is_trial else (*self._listening.troubles, *self._api_notes)
+        notes += notes_of("part", (*network, *self._leaf.notes, *self._announcing.notes, *self._hub.notes))
+        notes += (*self._transfers.notes(), *self._node_updates.notes(), *self._publishing.notes())
+        notes += () if group is None else (Note("coordinators", text) for text in group.notes())
+        notes += self._outbox.notes()
         if self._members.network.state.directory.proxies:
-            troubles += domains_of(self._services()).warnings()
+            notes += domains_of(self._services()).warnings()
         if self._store.short_of_room:
-            path = self._config.directory
+            summary = f"the disk that holds {self._config.directory} is full"
             kinds = "removals, revocations, states of nodes and their certificates"
-            troubles.append(
-                f"the disk that holds {path} is full: only {kinds} are recorded, from a reserve; free space"
-            )
-        return tuple(troubles)
+            notes.append(Note("disk", summary, f"only {kinds} are recorded, from a reserve", "free space"))
+        return notes
 
     def _stats(self) -> dict[str, int]:
         stored = {f"store_{name}": value for name, value in self._store.stats().items()}

@@ -47,7 +47,7 @@ def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:
     """Return the configuration of a trial, which no node of the living cluster can find."""
     options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
     note = "this is a trial of a backup: the cluster's nodes do not come here, and no port is published"
-    return config._replace(options=options, announce=False, api=None, notes=(note,))
+    return config._replace(options=options, announce=False, api=None, api_switch=None, notes=(note,))
 
 
 async def _alone(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) -> Ending:

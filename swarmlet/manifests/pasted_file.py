@@ -8,23 +8,23 @@ from typing import Final
 from swarmlet.manifests import docker_run
 from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.manifests.document import Fault, FaultyError
-from swarmlet.manifests.facts import ComposeFacts
+from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.kubernetes.detection import any_manifest
-from swarmlet.manifests.loader import load_file
+from swarmlet.manifests.loader import load, load_file
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.pasted_folder import PastedFolder
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
+from swarmlet.model.requests import DeployRequest
 
 _MOST_FAULTS: Final = 50
-_MANIFESTS: Final = "manifests of Kubernetes cannot be pasted: use  stratoswarm deploy  or  kubectl apply"
 _NO_NAME: Final = "the application needs a name: give it one, or write  name:  at the top"
 #: The project of a Compose file that names none.
 _UNNAMED: Final = "unnamed-pasted-file"
 
 
-def translate(pasted: PastedFile, facts: ComposeFacts) -> TranslationView:
+def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     """Return what a pasted file asks of a cluster, or its faults."""
     try:
         compose = docker_run.to_compose(pasted.text) if docker_run.is_docker_run(pasted.text) else ""
@@ -34,9 +34,10 @@ def translate(pasted: PastedFile, facts: ComposeFacts) -> TranslationView:
         (compose or pasted.text).encode(),
         PastedFolder(pasted.project or _UNNAMED, pasted.variables),
     )
+    files = Files(["-"], {"-": data}, folder, unnamed="line")
     if any_manifest([data]):
-        return TranslationView(faults=_views([Fault(1, "", _MANIFESTS)]))
-    bundle = load_file(Files(["-"], {"-": data}, folder, unnamed="line"), {}, facts, LoadOptions())
+        return _of_manifests(files, facts, pasted.project)
+    bundle = load_file(files, {}, facts, LoadOptions())
     faults = [*bundle.faults]
     faults += (
         needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
@@ -52,6 +53,23 @@ def translate(pasted: PastedFile, facts: ComposeFacts) -> TranslationView:
         request=with_kinds(bundle.requests[0], lambda: facts.nodes),
         warnings=tuple(warnings),
         compose=compose,
+        secrets=dict(bundle.secrets),
+        contents=bundle.uploads.contents,
+    )
+
+
+def _of_manifests(files: Files, facts: Facts, namespace: str) -> TranslationView:
+    """Return a request for each namespace; those without workloads come first, as in ``deploy``."""
+    bundle = load(files, {}, facts, LoadOptions(namespace=namespace or None))
+    warnings = tuple(warning.replace("line:", "line ", 1) for warning in bundle.warnings)
+    if bundle.faults or bundle.manifests is None:
+        return TranslationView(faults=_views(bundle.faults), warnings=warnings)
+    empty = sorted(bundle.manifests.namespaces - {request.app for request in bundle.requests})
+    requests = [DeployRequest(app=name, workloads=()) for name in empty]
+    requests += (with_kinds(request, lambda: facts.nodes) for request in bundle.requests)
+    return TranslationView(
+        namespaces=tuple(map(bundle.manifests.whole, requests)),
+        warnings=warnings,
         secrets=dict(bundle.secrets),
         contents=bundle.uploads.contents,
     )

@@ -89,6 +89,7 @@ class RunRow(msgspec.Struct, frozen=True, gc=False):
     command: tuple[str, ...] = ()
     image: str | None = None
     app: str = ""
+    mode: str = ""
 
 
 class PlaceRow(msgspec.Struct, frozen=True, gc=False):
@@ -124,6 +125,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     assignments: tuple[PlaceRow, ...]
     succeeded: int = 0
     down: bool = False
+    #: Whether replicas may run another version than ``spec``.
+    updating: bool = False
     links: tuple[Link, ...] = ()
 
 

@@ -21,6 +21,8 @@ CONTENT = "content"
 PROGRAMS = "programs"
 #: The kept output of workloads, in the coordinator's data directory.
 LOGS = "logs"
+#: The measurements of nodes of the last week.
+HISTORY = "history"
 #: The reason why the coordinator of a data directory ended for good.
 ENDED = "ended.json"
 LOCK = "coordinator.lock"

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import limits
@@ -12,9 +13,10 @@ _Text = Annotated[str, limits(max_length=1024 * 1024, private=True)]
 
 
 class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
-    """``POST /v1/deployments/translation``: a Compose file, a deploy file or a ``docker run`` command.
+    """``POST /v1/deployments/translation``: a Compose file, a deploy file, manifests or ``docker run``.
 
-    ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder.
+    ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder, or
+    for the namespace of manifests.
     """
 
     text: _Text
@@ -38,7 +40,8 @@ class TranslationView(View, frozen=True, kw_only=True):
     """What a pasted file asks for; all values are the sender's own.
 
     Attributes:
-        request: For ``POST /v1/deployments``; ``None`` while there are faults.
+        request: For ``POST /v1/deployments``; ``None`` while there are faults, and for manifests.
+        namespaces: For ``POST /v1/namespaces/{name}/objects``: what manifests ask for.
         faults: The first of all that is refused.
         warnings: What is not kept, or differs.
         compose: The Compose file that a ``docker run`` stands for; the lines of faults are its lines.
@@ -47,8 +50,26 @@ class TranslationView(View, frozen=True, kw_only=True):
     """
 
     request: DeployRequest | None = None
+    namespaces: tuple[ObjectsRequest, ...] = ()
     faults: tuple[FaultView, ...] = ()
     warnings: tuple[str, ...] = ()
     compose: str = ""
     secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
     contents: dict[str, bytes] = msgspec.field(default_factory=dict)
+
+
+class FileView(View, frozen=True, kw_only=True):
+    """A file that deploys a workload with the rest of its application.
+
+    ``kept_by`` pasted it at ``kept_ms``; without these it was made from the workloads.
+    """
+
+    text: str
+    variables: str = ""
+    project: str = ""
+    kept_by: str = ""
+    kept_ms: int | None = None
+
+    def __repr__(self) -> str:
+        """Return no part of the texts, which may have passwords."""
+        return "FileView(...)"

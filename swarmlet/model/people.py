@@ -132,7 +132,24 @@ class LoginRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
     digest: Digest
 
 
+class ApiPortRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """``POST /v1/cluster/api``: let other machines use the cluster, or not.
+
+    ``address`` is an IP address of the coordinator's machine, with or without a port.
+    """
+
+    on: bool
+    address: Annotated[str, Meta(max_length=64, extra={"flag": "ADDRESS"})] = "0.0.0.0"  # noqa: S104
+
+
 # ---- views
+
+
+class ApiPortView(View, frozen=True, kw_only=True):
+    """The addresses for other machines; none while the port is closed. ``note`` is about the next start."""
+
+    endpoints: tuple[str, ...]
+    note: str = ""
 
 
 class CredentialView(View, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ class ProblemKind(enum.StrEnum):
     UPDATE_FAILED = "update-failed"
     NODES_DOWN = "nodes-down"
     WORK_FAILED = "work-failed"  # a task has ended with a failure
+    BACKUP_MISSED = "backup-missed"  # a scheduled backup has failed, or is overdue
     WORK_UNREACHABLE = "work-unreachable"  # it runs, and a domain, port or Service does not lead to it
     WORK_WAITS = "work-waits"  # a replica has no node, or does not get ready
     WORK_AILING = "work-ailing"  # it runs, but not as it should

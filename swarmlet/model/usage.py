@@ -51,7 +51,7 @@ class HistoryView(View, frozen=True, kw_only=True):
     """Values at equal intervals, oldest first; ``None`` for unknown values.
 
     The first value was measured at ``from_ms``, and each other ``step_ms`` after the one before. ``network``
-    is in bytes a second, both ways. The coordinator keeps the values in its memory, since ``begun_ms``.
+    is in bytes a second, both ways. The coordinator has no values from before ``begun_ms``.
     """
 
     node_uid: str

@@ -462,6 +462,7 @@ class AuditView(msgspec.Struct, frozen=True, gc=False):
     """One line of the audit chain; ``hash`` covers it and ``previous``.
 
     ``times`` counts repetitions of an event that anybody can cause; ``called`` is the name of a subject's id.
+    ``sentence`` says what a user did, in the list of the changes of people.
     """
 
     sequence: int
@@ -476,6 +477,7 @@ class AuditView(msgspec.Struct, frozen=True, gc=False):
     last_ms: int | None = None
     last_seen: str = ""
     called: str = ""
+    sentence: str | UnsetType = UNSET
 
 
 class AuditList(View, frozen=True, kw_only=True):
@@ -500,7 +502,10 @@ class RoundTripView(View, frozen=True, kw_only=True):
 
 
 class EventView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """An event of the cluster or a user; ``source`` is lease, gossip, cloud, volumes, updates or images."""
+    """An event of the cluster or a user; ``source`` is lease, gossip, cloud, volumes, updates or images.
+
+    The source ``work`` comes only on request, and has a ``workload``.
+    """
 
     sequence: int
     at_ms: int
@@ -508,6 +513,8 @@ class EventView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     what: str
     node: str
     detail: str
+    workload: str | UnsetType = UNSET
+    workload_id: str | UnsetType = UNSET
 
 
 class EventList(View, frozen=True, kw_only=True):

@@ -12,6 +12,8 @@ from typing import NoReturn
 
 #: Makes ``stratoswarm`` with a launcher act as ``swarmlet``, when it is the first argument.
 AS_SWARMLET = "--as-swarmlet"
+#: Makes ``stratoswarm`` the process that sends notifications, when it is the only argument.
+AS_SENDER = "--as-sender"
 #: For an update: the installed program's command, one word a line; the descriptor of its line to a parent.
 _INSTALLED, _LINE = "SWARMLET_INSTALLED", "SWARMLET_PARENT_FD"
 #: For the launcher: a child to wait for, and the descriptor of the line to it.

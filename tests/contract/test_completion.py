@@ -26,7 +26,7 @@ SHELLS = {
 @pytest.mark.parametrize(
     ("line", "expected"),
     [
-        ("no", ["nodes"]),
+        ("no", ["nodes", "notify"]),
         ("nodes re", ["readmit", "rename"]),
         ("deploy --dr", ["--dry-run"]),
         ("ps --output j", ["json"]),

@@ -404,6 +404,18 @@ _MAKERS = (
         at_ms=at_ms, actor="uid:0", name="", symptoms=(f"s{rng.randrange(3)}",), undo=rng.random() < 0.3
     ),
     lambda rng, number, at_ms: c.ExpireDismissals(at_ms=at_ms, actor="coordinator", symptoms=("s0", "s1")),
+    lambda rng, number, at_ms: c.SetReceiver(
+        at_ms=at_ms, actor="uid:0", name=f"r{rng.randrange(2)}", service="ntfy", value=b"sealed"
+    ),
+    lambda rng, number, at_ms: c.RemoveReceiver(at_ms=at_ms, actor="uid:0", name=f"r{rng.randrange(2)}"),
+    lambda rng, number, at_ms: c.RecordNotices(
+        at_ms=at_ms, actor="coordinator", over=(f"s{rng.randrange(3)}",),
+        notices=(c.Notice(f"s{rng.randrange(3)}", "pi is down", at_ms, {"s": ("pi", "nodes-down")}),),
+    ),
+    lambda rng, number, at_ms: c.SetApiPort(at_ms=at_ms, actor="uid:0", address="0.0.0.0:7947"),
+    lambda rng, number, at_ms: cw.KeepPastedFile(
+        at_ms=at_ms, actor="uid:0", name=f"/n{rng.randrange(3)}", value=b"sealed"
+    ),
     lambda rng, number, at_ms: c.RotateDataKey(at_ms=at_ms, actor="uid:0"),
     lambda rng, number, at_ms: submit(
         f"w{rng.randrange(4)}", at_ms=at_ms, name=f"n{rng.randrange(3)}",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from swarmlet.coordinator.mesh.node_events import Happening, Happenings
+from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.errors import error
 from swarmlet.link.messages import MeshMeasured
 from swarmlet.model.mesh import MeshView
@@ -22,9 +22,6 @@ class QuietMesh:
 
     def members(self, nodes: Sequence[str] | None = None) -> Mapping[str, MeshView]:
         return {uid: one for uid, one in self.known.items() if nodes is None or uid in nodes}
-
-    def events(self, after: int, most: int) -> tuple[Happening, ...]:
-        return self.happenings.after(after, most)
 
     def image_event(self, what: str, detail: str) -> None:
         self.happenings.add(0, "images", what, "", detail)

@@ -9,7 +9,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, StorageState, sync_playwright
 
 from tests.integration import steady_chromium
-from tests.integration.harness import BIN, Running, World, eventually
+from tests.integration.harness import Running, World, eventually
 
 CHROMIUM = steady_chromium.CHROMIUM
 #: Milliseconds for what a page is to show.
@@ -55,7 +55,7 @@ class Site:
                 tab.page.get_by_role("heading", level=1).wait_for()
                 self._session = context.storage_state()
             yield tab
-            assert tab.errors == []
+            assert tab.errors == [], tab.errors
 
 
 class Dashboard(Site):
@@ -63,7 +63,7 @@ class Dashboard(Site):
 
     def __init__(self, world: World, browser: Browser, *words: str) -> None:
         command = [
-            str(BIN / "stratoswarm"),
+            *world.of_cluster.stratoswarm,
             "ui",
             "--data-dir",
             str(world.cluster_dir),

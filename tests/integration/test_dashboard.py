@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
@@ -12,12 +13,14 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 pytest.importorskip("playwright", reason="playwright is not installed")
 
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from tests.fakes.receivers import receiver
 from tests.integration.dashboard import CHROMIUM, Dashboard, Site, Tab, chromium
 from tests.integration.harness import BIN, World, eventually, free_port
 from tests.integration.test_contexts import Person
@@ -31,7 +34,8 @@ expect.set_options(timeout=30_000)
 PAGES = (
     "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "run/file", "events",
     "events/changes", "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
-    "storage", "storage/images", "storage/secrets",
+    "storage", "storage/images", "storage/secrets", "events/notifications", "coordinators/updates",
+    "shell/talker",
 )  # fmt: skip
 #: Where the coordinator answers other machines.
 API = f"127.0.0.1:{free_port()}"
@@ -46,13 +50,33 @@ sleep 3600
 """
 
 
-PASTED = """app: pasted
+PASTED = """app: pasted  # a comment
 workloads:
   sign:
     command: [sh, -c, "cat sign.txt; sleep 600"]
     mode: service
     files: {sign.txt: {content: "it says WORD\\n"}}
 """
+MANIFEST = """apiVersion: v1
+kind: ConfigMap
+metadata: {name: words}
+data: {word: hello}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers: [{name: web, image: nginx, envFrom: [{configMapRef: {name: words}}]}]
+"""
+DROPPED = "([as, text]) => { let it = new DataTransfer(); it.items.add(new File([text], as)); return it; }"
+FIRST_MESSAGE = """async (path) => {
+  const socket = (await import("./wire.js")).openSocket(path);
+  return new Promise((told) => { socket.onmessage = ({ data }) => told(data); });
+}"""
 
 
 def begin(world: World) -> None:
@@ -65,7 +89,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     made = World(tmp_path_factory.mktemp("dashboard"))
     try:
         begin(made)
-        made.device("pi", token=made.token())
+        made.device("pi", token=made.token("--allow", "exec"))
         made.wait_state("pi", "ready")
         for name, program in (("talker", TALKER), ("jester", JESTER)):
             made.stratoswarm_ok("run", "--name", name, "--detach", "--", "sh", "-c", program)
@@ -127,7 +151,12 @@ def test_a_page_that_may_not_know_tokens_shows_the_command_that_makes_one(world:
     page.get_by_label("How many devices").fill("3")
     command = page.locator("code", has_text="create-join-token").inner_text().split()
     assert "swarm_join_" in world.stratoswarm_ok(*command[1:])
-    assert world.view("cluster", "token", "ls")["items"][0]["max_uses"] == 3
+    world.token("--allow", "docker", "--allow", "exec")
+    made = world.view("cluster", "token", "ls")["items"][:2]
+    assert [(one["max_uses"], {"docker", "exec"} <= {*one["allow"]}) for one in made] == [
+        (1, True),
+        (3, True),
+    ]
 
 
 def test_the_keyboard_is_enough(tab: Tab) -> None:
@@ -152,15 +181,15 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
 
 def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     page = tab.open("add")
-    button(page, "Make the command")
     expect(page.get_by_text("only the coordinator's own machine reaches")).to_be_visible()
-    command = page.locator("code", has_text="swarmlet join --token").inner_text().split()
+    line = page.locator("code", has_text="swarmlet join --token")
+    command = line.text_content().split()
     words = [str(BIN / command[0]), *command[1:], "--data-dir", str(world.directory / "shed")]
     world.start(words, "shed.log", SWARM_NODE_NAME="shed", SWARM_API_PORT="0")
     expect(page.get_by_role("heading", name="Joined")).to_be_visible()
     page.get_by_label("How many devices").fill("5")
-    expect(page.locator("code", has_text="swarmlet join --token")).to_have_count(0)  # it admits one
-    page.get_by_label("How many devices").fill("1")
+    expect(line).not_to_contain_text(command[-1])  # that one admits one
+    assert world.view("cluster", "token", "ls")["items"][0]["max_uses"] == 5
     tab.open("").get_by_role("link", name="shed").click()
     button(page, "Remove ...")
     button(page, "Remove shed")
@@ -189,7 +218,9 @@ def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> Non
 def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     page = tab.open("run")
     page.get_by_label("Command", exact=True).first.check()
-    page.get_by_role("textbox", name="Command").fill('for i in "a  b"; do echo "$i" c\\ d; done\nsleep 600')
+    page.get_by_role("textbox", name="Command").fill('for i in "a  b"; do echo "$i" $W; done\nsleep 600')
+    page.get_by_label("Variables").fill("W=c d")
+    page.get_by_label("Most memory").fill("64")
     expect(page.get_by_label("It is")).to_have_value("batch")
     page.get_by_label("It is").select_option("service")
     page.get_by_role("textbox", name="Name").fill("clock")
@@ -202,6 +233,9 @@ def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     expect(page.get_by_text("2 of 2 replicas run")).to_be_visible()
     button(page, "Restart")
     expect(output.get_by_text("a  b c d")).to_have_count(4)
+    page.get_by_role("spinbutton", name="Replicas").fill("0")
+    button(page, "Scale")
+    expect(page.locator(".state", has_text="idle")).to_be_visible()
     button(page, "Stop ...")
     button(page, "Stop clock")
     expect(page.get_by_text("stopped").first).to_be_visible()
@@ -264,7 +298,7 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
     with Site(browser, address).tab() as tab:
         page = tab.open("workloads/talker")
         newest(page.get_by_role("region", name="Output"))
-        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreStorageCoordinators")
+        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreStorageCluster")
         expect(page.get_by_role("button", name=re.compile("Stop|Restart"))).to_have_count(0)
         tab.open("run")
         expect(page.get_by_role("heading", name="This page needs the role operator")).to_be_visible()
@@ -411,7 +445,7 @@ def test_finished_work_is_counted_and_what_failed_needs_a_look(world: World, tab
     expect(page.get_by_role("main")).not_to_contain_text("broken")
     tab.open("workloads")
     button(page, "Show finished ones")
-    expect(page.get_by_role("row", name=re.compile("^fine"))).to_contain_text("1/1")
+    expect(page.get_by_role("row", name=re.compile("^Tick fine"))).to_contain_text("1/1")
 
 
 def test_what_was_asked_for_is_in_words_and_its_command_can_be_pasted(world: World, tab: Tab) -> None:
@@ -463,9 +497,15 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
         expect(page.get_by_role("heading", name="Deployed pasted")).to_be_visible()
         eventually(lambda word=word: f"it says {word}" in world.stratoswarm("logs", "sign").stdout, word)
     tab.open("workloads/sign")
-    button(page, "Go back ...")
-    button(page, "Go back")
-    eventually(lambda: world.workload("sign")["version"] == 1, "the first version")
+    expect(page.get_by_role("row", name=re.compile("^2 "))).to_contain_text("files sign.txt")
+    expect(page.get_by_text("root deployed pasted: sign changes files sign.txt.")).to_be_visible()
+    button(page, "Go back to this one: version 1")
+    button(page, "Go back to version 1")
+    expect(page.get_by_role("region", name="Output").get_by_text("it says one")).to_have_count(2)
+    page.reload()
+    page.get_by_role("link", name="Edit").click()
+    expect(box).to_have_value(text.replace("WORD", "two"))
+    expect(page.get_by_role("row", name=re.compile("^sign"))).to_contain_text("files sign.txt")
     world.stratoswarm_ok("stop", "sign")
     tab.open("run/file")
     box.fill("docker run -p 80:80 nginx")
@@ -473,6 +513,164 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     expect(box).to_have_value(re.compile('image: "nginx"'))
     expect(page.get_by_role("alert")).to_contain_text("its token did not allow docker")
     tab.errors.clear()
+
+
+def test_pasted_manifests_are_checked_and_stored(world: World, tab: Tab) -> None:
+    page = tab.open("run/file")
+    page.get_by_role("textbox", name="A Compose file").fill(MANIFEST)
+    page.get_by_label("Name of the app").fill("kube")
+    button(page, "Check")
+    expect(page.get_by_role("heading", name="What would change in kube")).to_be_visible()
+    button(page, "Deploy")
+    expect(page.get_by_role("heading", name="Deployed kube")).to_be_visible()
+    stored = world.ask("/v1/namespaces/kube/objects")["items"]
+    expect(tab.open("events/changes").get_by_text("Deployment web")).to_be_visible()
+    assert [one["data"] for one in stored if one["kind"] == "ConfigMap"] == [{"word": "hello"}]
+    world.stratoswarm_ok("stop", "--app", "kube")
+
+
+def test_each_template_passes_its_check_and_a_dropped_file_fills_the_box(tab: Tab) -> None:
+    page = tab.open("run/file")
+    box = page.get_by_role("textbox", name="A Compose file")
+    for number in range(page.locator("button.card").count()):
+        page.locator("button.card").nth(number).click()
+        files = page.evaluate_handle(DROPPED, [".env", "PASSWORD=secret"])
+        box.dispatch_event("drop", {"dataTransfer": files})
+        expect(page.get_by_label("As in .env")).to_have_value("PASSWORD=secret")
+        with page.expect_response("**/translation") as answer:
+            button(page, "Check")
+        assert answer.value.json()["faults"] == []
+        box.fill("")
+    tab.errors.clear()  # this device runs no containers
+
+
+def test_what_the_command_line_started_is_edited_as_a_file(world: World, tab: Tab) -> None:
+    options = "--name edited --mode service --memory 64m -e WORD=one --stop-grace 2s"
+    world.stratoswarm_ok("run", *options.split(), "--", "sh", "-c", "echo $WORD; exec sleep 600")
+    page = tab.open("workloads/edited")
+    page.get_by_role("link", name="Edit").click()
+    box, row = page.get_by_role("textbox", name="A Compose file"), page.get_by_role("row", name="edited")
+    expect(row).to_contain_text("unchanged")
+    box.fill(box.input_value().replace("one", "two"))
+    button(page, "Check")
+    expect(row).to_contain_text("env WORD")
+    button(page, "Deploy")
+    eventually(lambda: "two" in world.stratoswarm("logs", "edited").stdout, "the new value")
+    tab.open("workloads").get_by_label("Tick edited").check()
+    button(page, "Restart")
+    eventually(lambda: world.workload("edited")["version"] == 3, "a restart")
+    button(page, "Stop ...")
+    button(page, "Stop 1 app")
+    tab.open("events/changes")
+    for words in (
+        "root stopped edited.",
+        "root restarted edited.",
+        "root deployed: edited changes env WORD.",
+    ):
+        expect(page.get_by_text(words)).to_be_visible()
+    expect(page.get_by_text("plan-assignments")).to_have_count(0)
+
+
+def test_a_shell_has_a_terminal_with_colours_and_keys(tab: Tab) -> None:
+    page = tab.open("workloads/talker")
+    expect(page.get_by_role("region", name="Replicas")).to_contain_text(re.compile(r"\d %"))
+    page.get_by_role("link", name="Shell in replica 0").click()
+    screen = page.locator(".xterm-rows")
+    expect(page.get_by_label("Terminal input")).to_be_focused()
+    page.keyboard.type("yes\n")
+    expect(screen.get_by_text("y", exact=True).first).to_be_visible()
+    button(page, "Ctrl")
+    page.keyboard.type("c")
+    page.keyboard.type("clear; printf '\\033[38;2;255;200;0m%s\\033[0m\\n' $((6*7))x; stty size\n")
+    expect(screen.get_by_text("42x")).to_have_css("color", "rgb(255, 200, 0)")
+    expect(screen).to_contain_text(re.compile(rf"{screen.locator('> div').count()} 1\d\d"))
+    page.keyboard.press("Shift+Tab")
+    expect(page.get_by_role("button", name="Right")).to_be_focused()
+    screen.click()
+    page.keyboard.type("exit 3\n")
+    expect(page.get_by_text("The shell has ended with code 3")).to_be_visible()
+    button(page, "Open a new shell")
+    expect(screen).not_to_contain_text("42x")
+
+
+def test_a_shell_from_another_machine_needs_its_right_and_ends_with_it(
+    world: World, browser: Browser
+) -> None:
+    address = world.stratoswarm_ok("ui", "--link", "--quiet", "--role", "operator").strip()
+    with Site(browser, address).tab() as tab:
+        page = tab.open("shell/talker")
+        assert "SWL-706" in page.evaluate(FIRST_MESSAGE, "/v1/workloads/talker/shell")
+        world.stratoswarm_ok(*page.locator("code", has_text="users grant").inner_text().split()[1:])
+        page.reload()
+        expect(page.get_by_label("Terminal input")).to_be_focused()
+        page.keyboard.type("echo $((6*7))x\n")
+        expect(page.locator(".xterm-rows")).to_contain_text("42x")
+        world.stratoswarm_ok("users", "rm", "screen-operator")
+        expect(page.get_by_text("Nobody is signed in here")).to_be_visible()
+        tab.errors.clear()
+
+
+def test_a_port_that_is_not_published_is_opened_for_me(world: World, tab: Tab) -> None:
+    port = str(free_port())
+    server = ("python3", "-m", "http.server", port, "--bind", "127.0.0.1")
+    world.stratoswarm_ok("run", "--name", "hidden", "--mode", "service", "--port", port, "--", *server)
+    eventually(lambda: any(one.laddr.port == int(port) for one in psutil.net_connections()), "the server")
+    page = tab.open("workloads/hidden")
+    button(page, "Open for me ...")
+    button(page, "Forward it")
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Open 127.0.0.1").click()
+    expect(opened.value.get_by_role("heading")).to_contain_text("Directory listing")
+    assert f":{port}" not in opened.value.url
+    world.stratoswarm_ok("stop", "hidden")
+
+
+def test_a_failed_update_is_on_the_first_page_and_one_message(world: World, tab: Tab) -> None:
+    file, page = world.directory / "shop.yaml", tab.open("events/notifications")
+    with receiver() as server:
+        page.get_by_label("URL").fill(f"ntfy://{server.address}/home")
+        button(page, "Add it and send a trial")
+        expect(page.get_by_text("ntfy took the trial.")).to_be_visible()
+        assert tab.findings() == []
+        tab.open("")
+        for script, code in (("exec sleep 600", 0), ("echo no database; exit 3", 1)):
+            file.write_text(json.dumps({"workloads": {"shop": {"command": ["sh", "-c", script]}}}))
+            assert world.stratoswarm("deploy", str(file)).returncode == code
+        expect(page.get_by_text("The update of shop failed")).to_be_visible()
+        eventually(
+            lambda: any("The update of shop failed" in one.text for one in server.received), "the message"
+        )
+        page.get_by_role("link", name="The update of shop failed").click()
+        expect(page.get_by_role("region", name="What version 2 wrote")).to_contain_text("no database")
+        assert "failed: " in world.stratoswarm_ok("update", "history", "shop")
+        expect(tab.open("events").get_by_text("could not be updated")).to_be_visible()
+        assert world.stratoswarm_ok("notify", "test") == "ntfy took the trial\n"
+    assert sum("shop" in one.text for one in server.received) == 1
+    assert "Connection refused" in world.stratoswarm("notify", "test").stderr
+    tab.open("events/notifications")
+    button(page, "Remove ntfy ...")
+    button(page, "Remove ntfy")
+    expect(page.get_by_role("row")).to_have_count(0)
+    world.stratoswarm_ok("stop", "shop")
+
+
+def test_a_phone_is_let_in_and_a_switch_shuts_it_out(world: World, browser: Browser, tab: Tab) -> None:
+    page = tab.open("people")
+    page.get_by_label("My phone").check()
+    page.get_by_label("Name").fill("phone")
+    button(page, "Make its address")
+    expect(page.get_by_role("img", name="QR code")).to_be_visible()
+    with Site(browser, page.locator("code", has_text="#i=").inner_text()).tab() as phone:
+        expect(phone.page.get_by_role("link", name="pi")).to_be_visible()
+        page.get_by_role("switch").click()
+        button(page, "Shut them out")
+        expect(page.get_by_role("switch")).not_to_be_checked()
+        expect(page.get_by_text("STRATOSWARM_API")).to_be_visible()
+        expect(phone.page.get_by_text("does not answer")).to_be_visible()
+        assert API in world.stratoswarm_ok("cluster", "api", "on", API)
+        expect(phone.page.get_by_text("does not answer")).to_have_count(0)
+        phone.errors.clear()
+    world.stratoswarm_ok("users", "rm", "phone")
 
 
 def test_ticked_devices_are_changed_together(world: World, tab: Tab) -> None:
@@ -565,6 +763,9 @@ def test_a_command_with_an_open_quote_and_a_line_for_docker_are_not_sent(tab: Ta
     button(page, "Start")
     expect(page.get_by_role("alert")).to_contain_text('a quotation mark " that is not closed')
     expect(command).to_be_focused()
+    command.fill("echo boom; exit 1")
+    button(page, "Start")
+    expect(page.get_by_role("alert")).to_contain_text("No shell reads the command of an image")
 
 
 # ---- what must not happen
@@ -580,7 +781,7 @@ def test_what_others_wrote_is_text(world: World, tab: Tab) -> None:
     assert output.locator("img, script").count() == 0
     world.stratoswarm_ok("events", "--send", HOSTILE)
     tab.open("events")
-    expect(page.get_by_role("region")).to_contain_text(HOSTILE)
+    expect(page.get_by_role("list", name="What happened")).to_contain_text(HOSTILE)
     expect(page.locator("main img, main script")).to_have_count(0)
 
 
@@ -622,6 +823,7 @@ def test_a_page_goes_on_after_its_coordinator_was_away(world: World, tab: Tab) -
     expect(page.get_by_role("status")).to_be_empty()
     expect(output).to_contain_text(f"line {newest(output) + 5}.")
     assert are_whole(output.inner_text())
+    tab.errors[:] = [one for one in tab.errors if "502" not in one]  # of what the page asks at set times
 
 
 def test_a_tab_that_nobody_saw_for_long_goes_on_where_it_was(tab: Tab) -> None:

@@ -25,6 +25,7 @@ from swarmlet.coordinator.api import live, server
 from swarmlet.coordinator.control import watches
 from swarmlet.coordinator.kube.protocol import patches
 from swarmlet.coordinator.kube.writes import bodies, delayed_start
+from swarmlet.coordinator.store import receivers
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body, budget, document, shell_words
 from swarmlet.manifests.compose import assembly
@@ -74,6 +75,7 @@ ROWS = {
     "watches of one user": watches.MOST_OF_ONE,
     "watches of all users": watches.MOST_OF_ALL,
     "topics of one page": live.MOST,
+    "receivers of": receivers.MOST_RECEIVERS,
     "bytes of the headers": tar_limits.MOST_HEADER_BYTES,
     "bytes of one header": archives.READ_BYTES,
     "times its size": wheels.MOST_GROWTH,

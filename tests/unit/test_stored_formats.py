@@ -18,11 +18,15 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.group.group_store import open_group
+from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.kube.records import opened
+from swarmlet.coordinator.nodes.history_files import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
-from swarmlet.coordinator.store import node_updates, objects, queries
+from swarmlet.coordinator.store import node_updates, objects, queries, revisions
 from swarmlet.coordinator.store.dismissals import dismissals
+from swarmlet.coordinator.store.pasted_files import pasted
+from swarmlet.coordinator.store.receivers import notices, receivers
 from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
@@ -215,6 +219,24 @@ def test_a_database_of_format_16_has_the_copy_of_a_variable_and_a_secret_to_read
     assert "sample-green" not in lamp.spec.command[-1]
     assert whole_spec(keys, lamp).command[-1] == "--colour=sample-green"
     assert opened(keys, stored[-1]).readable == {"key": secret.version}
+
+
+def test_a_database_of_format_19_has_a_receiver_versions_and_a_pasted_file(tmp_path: Path) -> None:
+    def read(db):
+        (row,) = queries.workloads(db)
+        return receivers(db), notices(db), revisions.of_workload(db, row.workload_id), pasted(db, "/shop")
+
+    (receiver,), told, (first, second), text = restored("store-19", tmp_path, read)
+    keys = Keys.open(tmp_path / "cluster").data
+    assert keys.unseal(receiver.value, "receiver", "phone").endswith(b"/sample")
+    assert [notice.summary for notice in told.values()] == ["The update of shop failed"]
+    assert (whole_spec(keys, first.record).env, "exit code 3" in second.failure) == ({"WORD": "one"}, True)
+    assert b"# a comment" in keys.unseal(text.value, "pasted-file", "/shop")
+    assert str(api_address.remembered(tmp_path)) == "127.0.0.1:17947"
+    (file,) = HistoryFiles(tmp_path / "history").paths()
+    assert [*records(file.read_bytes())] == [
+        (1_800_000_000, {bytes(15) + b"\1": (100, 200, 1400, 40000, 9000)})
+    ]
 
 
 def test_a_database_of_format_18_has_a_dismissed_problem(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import argparse
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.cli.output import listing, tables
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, usage_error
@@ -257,6 +257,7 @@ def add_readmit(parser: Parser) -> None:
     parser.add_argument("node", help="name, id or an unambiguous prefix")
     parser.add_argument(
         "--allow",
+        action=CommaList,
         default="",
         metavar="LIST",
         help="allow the node more than its token did, comma separated: gpu, docker, device, root, ports,"

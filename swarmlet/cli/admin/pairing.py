@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from swarmlet.cli.numbers import age
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.transport import part
@@ -105,6 +105,7 @@ def add_approve(parser: Parser) -> None:
     )
     parser.add_argument(
         "--allow",
+        action=CommaList,
         default="",
         metavar="LIST",
         help="what the cluster may use on this node, comma separated: gpu, docker, device,"

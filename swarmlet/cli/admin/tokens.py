@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from swarmlet.cli.numbers import instant, whole
 from swarmlet.cli.output import join_command, listing, recipes, tables
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, Exit, error, usage_error
@@ -71,6 +71,7 @@ def add_create(parser: Parser) -> None:
     )
     parser.add_argument(
         "--allow",
+        action=CommaList,
         default="",
         metavar="LIST",
         help="what the cluster may use on these nodes, comma separated: gpu, docker, device,"

@@ -14,8 +14,9 @@ import socket
 import sys
 import threading
 import webbrowser
+from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 
@@ -27,6 +28,7 @@ from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.client.streams.forwarding import forward_all
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, invalid_request, usage_error
 from swarmlet.model.people import PrincipalKind
@@ -36,6 +38,8 @@ from swarmlet.system.port_holders import holder_of
 from swarmlet.tokens.durations import length_of_time
 
 _HERE = "127.0.0.1"
+_MOST_FORWARDS = 32
+_T = TypeVar("_T")
 
 
 def add_ui(parser: Parser) -> None:
@@ -70,7 +74,7 @@ def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def _listener(port: int) -> socket.socket:
     if not 0 <= port < 65536:
-        raise usage_error(f"--port {port}: a port is a number from 1 to 65535", "--port 8080")
+        raise usage_error(f"--port {port}: a port is a number from 1 to 65535", "--port 8088")
     listener = portable.server_socket(socket.AF_INET)
     try:
         listener.bind((_HERE, port))
@@ -78,7 +82,7 @@ def _listener(port: int) -> socket.socket:
         listener.close()
         if isinstance(failure, PermissionError):
             detail = f"--port {port}: only root may use ports below 1024"
-            raise usage_error(detail, "--port 8080") from None
+            raise usage_error(detail, "--port 8088") from None
         raise error(
             Code.PORT_IN_USE, port=str(port), holder=holder_of(port, "127.0.0.1"), key="--port N"
         ) from None
@@ -98,7 +102,12 @@ async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_open
 
     way = api.way
     behind = Behind(way.shown, way.context, way.headers)
-    relay = Relay(behind, sessions, f"{_HERE}:{port}", partial(invite, api))
+    actions: dict[str, Callable[[bytes], bytes]] = {
+        "/invitation": partial(invite, api),
+        "/forward": Forwards(api, render).open,
+        "/qr": qr_code,
+    }
+    relay = Relay(behind, sessions, f"{_HERE}:{port}", actions)
     async with relay.serving(listener):
         render.out(address())
         if is_opened and portable.has_screen():
@@ -165,12 +174,58 @@ def invite(api: Api, body: bytes) -> bytes:
     Raises:
         SwarmletError: ``SWL-608`` for an invalid request, or the coordinator's refusal.
     """
-    try:
-        request = msgspec.json.decode(body, type=Wishes)
-    except (msgspec.MsgspecError, UnicodeError) as failure:
-        raise invalid_request(str(failure), "open the page anew") from None
+    request = _request(body, Wishes)
     minted, token = tokens.mint(api, partial(MintRequest, **msgspec.structs.asdict(request)))
     invitation = tokens.invitation(minted, token)
     forms = {name: recipe(invitation).rstrip() for name, recipe in recipes.RECIPES.items()}
     forms |= tokens.lines(minted, token)
     return msgspec.json.encode(Invitation(minted.jti, token, minted.expires_ms, tokens.picture(token), forms))
+
+
+def qr_code(body: bytes) -> bytes:
+    """Return as JSON the picture of the text in a request."""
+    return msgspec.json.encode({"qr": tokens.picture(_request(body, _Text).text)})
+
+
+class _Text(msgspec.Struct, forbid_unknown_fields=True):
+    text: Annotated[str, msgspec.Meta(min_length=1, max_length=500)]
+
+
+def _request(body: bytes, kind: type[_T]) -> _T:
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except (msgspec.MsgspecError, UnicodeError) as failure:
+        raise invalid_request(str(failure), "open the page anew") from None
+
+
+class _Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    workload: str
+    port: int | None = None
+
+
+class Forwards:
+    """The ports of this machine that lead to workloads, as those of ``port-forward``, until ``ui`` ends."""
+
+    def __init__(self, api: Api, render: Renderer) -> None:
+        self._api, self._render = api, render
+        self._ports: dict[_Target, int] = {}
+
+    def open(self, body: bytes) -> bytes:
+        """Return as JSON the address that leads to a port of a workload.
+
+        Raises:
+            SwarmletError: The port cannot be reached, or too many are open.
+        """
+        target = _request(body, _Target)
+        query = {"port": str(target.port)} if target.port else {}
+        connect = partial(self._api.workloads.port, target.workload, **query)
+        connect()[0].close()
+        if target not in self._ports:
+            if len(self._ports) >= _MOST_FORWARDS:
+                raise invalid_request(f"{_MOST_FORWARDS} ports are forwarded already", "stratoswarm ui")
+            listener = _listener(0)
+            listener.listen(128)
+            self._ports[target] = listener.getsockname()[1]
+            arguments = listener, connect, self._render.say
+            threading.Thread(target=forward_all, args=arguments, daemon=True).start()
+        return msgspec.json.encode({"url": f"http://{_HERE}:{self._ports[target]}"})

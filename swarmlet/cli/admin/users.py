@@ -178,6 +178,8 @@ def _used(credential: CredentialView, now_ms: int) -> str:
 def invite(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Make an invitation for a person, who logs in with it."""
     lasts_s = length_of_time(args.expires)
+    if not api.cluster.get().api:
+        raise error(Code.API_OFF)
     user = known_or_new(api, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
     invitation, code = new_invitation(api, user.name, lasts_s)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))

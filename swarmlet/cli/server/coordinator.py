@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import subprocess
 import sys
 import time
 from pathlib import Path
 
+from swarmlet.cli.admin.api_port import switch_api
 from swarmlet.cli.admin.contexts import meant
 from swarmlet.cli.numbers import instant
 from swarmlet.cli.output import join_command
@@ -26,9 +28,11 @@ from swarmlet.clock import SystemClock
 from swarmlet.config import cluster_settings
 from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
+from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model import coordinator_paths
+from swarmlet.model.address import parse_address
 from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView, MintedView
@@ -163,6 +167,9 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
     config = load_cluster_settings(args).config
     record = Record(config.data_dir)
     manager = None if is_kept() else service_of(_NAME, config.data_dir)
+    if _types_api(args) and _is_running(record):
+        render.say("the cluster runs already; of this command only --api applies")
+        return switch_api(Api(socket_of(config.data_dir)), config.api, render)
     _refuse_running(record, render)
     if manager is not None:
         return at_boot.start(manager, config.data_dir, args, render, _steps(args, render))
@@ -184,6 +191,27 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
         if node is not None and not has_cluster:  # its coordinators run elsewhere
             return _only_node(node, config.data_dir, render, interrupted)
         return _up(args, config.data_dir, node, render, interrupted)
+
+
+def _types_api(args: argparse.Namespace) -> bool:
+    return taken_flags(args, cluster_settings.SETTINGS)["api"] is not None
+
+
+def _is_running(record: Record) -> bool:
+    """Return whether another ``up`` keeps the coordinator of a directory running."""
+    try:
+        record.check()
+    except SwarmletError as failure:
+        return failure.code == Code.ALREADY_RUNNING and not read_end(Path(record.directory))
+    return False
+
+
+def _remember_api(args: argparse.Namespace, directory: str) -> None:
+    """Let a later ``up`` without the option answer other machines as ``--api`` says."""
+    if _types_api(args):
+        address = load_cluster_settings(args).config.api
+        with contextlib.suppress(OSError):  # the coordinator tells of its disk
+            api_address.remember(Path(directory), parse_address(address) if address else None)
 
 
 def _refuse_running(record: Record, render: Renderer) -> None:
@@ -251,6 +279,7 @@ def _up(
             up.end(children)
             return _only_node(node, directory, render, interrupted)
         children.insert(0, coordinator)
+        _remember_api(args, directory)
         up.note(children, record)
         if not args.no_node and len(children) == 1:
             # The coordinator may have another port than the one that the node knows.

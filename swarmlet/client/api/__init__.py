@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from swarmlet.client.api.images import ImagesRoutes
     from swarmlet.client.api.nodes import NodesRoutes
     from swarmlet.client.api.objects import ObjectsRoutes
+    from swarmlet.client.api.receivers import ReceiversRoutes
     from swarmlet.client.api.secrets import SecretsRoutes
     from swarmlet.client.api.tokens import TokensRoutes
     from swarmlet.client.api.usage import UsageRoutes
@@ -104,6 +105,13 @@ class Api(Transport):
         from swarmlet.client.api.images import ImagesRoutes
 
         return ImagesRoutes(self)
+
+    @cached_property
+    def receivers(self) -> ReceiversRoutes:
+        """The routes of the receivers of notifications."""
+        from swarmlet.client.api.receivers import ReceiversRoutes
+
+        return ReceiversRoutes(self)
 
     @cached_property
     def secrets(self) -> SecretsRoutes:

@@ -11,6 +11,7 @@ from swarmlet.model.uploads import KeyView
 from swarmlet.model.views import AuditList, ClusterView, EventList
 
 if TYPE_CHECKING:
+    from swarmlet.model.people import ApiPortRequest, ApiPortView
     from swarmlet.model.requests import EventRequest, PairingRequest
 
 
@@ -53,18 +54,25 @@ class ClusterRoutes(Routes):
         """Let devices without a token ask to join, or end that."""
         return self._transport.change(ClusterView, "POST", "/v1/cluster/pairing", request)
 
+    def set_api(self, request: ApiPortRequest) -> ApiPortView:
+        """Let other machines use the cluster, or shut them out."""
+        from swarmlet.model.people import ApiPortView  # noqa: PLC0415 - few commands need it
+
+        return self._transport.change(ApiPortView, "POST", "/v1/cluster/api", request)
+
     def rotate_key(self) -> KeyView:
         """Seal all secrets with a new key."""
         return self._transport.change(KeyView, "POST", "/v1/cluster/key")
 
-    def events(self, *, limit: int | None = None, after: int | None = None) -> EventList:
-        """Return the newest events, or the first ones after a number."""
-        return self._transport.get(EventList, "/v1/events", **query_of(limit=limit, after=after))
+    def events(self, *, limit: int | None = None, after: int | None = None, work: bool = False) -> EventList:
+        """Return the newest events, or the first ones after a number; with ``work`` of workloads too."""
+        query = query_of(limit=limit, after=after) | ({"work": "true"} if work else {})
+        return self._transport.get(EventList, "/v1/events", **query)
 
     def send_event(self, request: EventRequest) -> EventList:
         """Send a message to all nodes."""
         return self._transport.change(EventList, "POST", "/v1/events", request)
 
     def audit(self, **query: str) -> AuditList:
-        """Return a page of the audit log, by ``limit``, ``after``, ``before``, ``all`` and ``verify``."""
+        """Return a page of the audit log, by the parameters of ``GET /v1/audit``."""
         return self._transport.get(AuditList, "/v1/audit", **query)

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 from swarmlet.client.transport import Routes, part, query_of
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.folder_list import FolderList
+from swarmlet.model.responses import View
 from swarmlet.model.uploads import ContentView, InterpreterList
 
 if TYPE_CHECKING:
-    from swarmlet.model.pasted_file import PastedFile, TranslationView
+    from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
     from swarmlet.model.requests import DeployRequest
     from swarmlet.model.workload_requests import SubmitRequest
 
@@ -26,6 +27,16 @@ class DeploymentsRoutes(Routes):
     def dry_run(self, request: SubmitRequest) -> DeploymentView:
         """Return where a single workload would run."""
         return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
+
+    def file_of(self, ref: str) -> FileView:
+        """Return a file in which a workload can be changed: the one that was pasted, or one like it."""
+        from swarmlet.model.pasted_file import FileView  # noqa: PLC0415 - no command needs it
+
+        return self._transport.get(FileView, f"/v1/workloads/{part(ref)}/file")
+
+    def keep_file(self, ref: str, pasted: PastedFile) -> View:
+        """Keep the text that the application of a workload was deployed from."""
+        return self._transport.change(View, "PUT", f"/v1/workloads/{part(ref)}/file", pasted)
 
     def translate(self, pasted: PastedFile) -> TranslationView:
         """Return the request that a text stands for, as the dashboard does; it has no folder."""

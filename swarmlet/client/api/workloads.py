@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         ScaleRequest,
         SteerRequest,
     )
+    from swarmlet.model.versions import RollbackRequest, VersionList
     from swarmlet.model.views import Goal, WorkloadList, WorkloadView
     from swarmlet.model.workload_requests import SubmitRequest
 
@@ -74,6 +75,16 @@ class WorkloadsRoutes(Routes):
     def steer_update(self, ref: str, request: SteerRequest) -> WorkloadView:
         """Pause, resume or revert an update."""
         return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/update", request)
+
+    def versions(self, ref: str) -> VersionList:
+        """Return the last versions of a workload, the newest first."""
+        from swarmlet.model.versions import VersionList  # noqa: PLC0415 - few commands need it
+
+        return self._transport.get(VersionList, f"/v1/workloads/{part(ref)}/versions")
+
+    def roll_back(self, ref: str, request: RollbackRequest) -> WorkloadView:
+        """Deploy an earlier version again, as a new one."""
+        return self._transport.change(_view(), "POST", f"/v1/workloads/{part(ref)}/rollback", request)
 
     def migrate(self, ref: str, request: MigrateRequest) -> WorkloadView:
         """Move a replica to another node, without its volumes."""

@@ -34,7 +34,7 @@ from swarmlet.coordinator.http.upgrades import wait_closed
 from swarmlet.errors import Code, error
 from swarmlet.link.dialer import notice_silence
 from swarmlet.link.tls import COORDINATORS, NODES, TlsError, Tunnel, asks_for
-from swarmlet.model.address import Address
+from swarmlet.model.address import Address, is_loopback
 from swarmlet.model.responses import OTHERS
 from swarmlet.system.port_holders import Use, holder_of, mark
 
@@ -51,6 +51,8 @@ _LINGER_S: Final = 2.0
 _LONGEST_TOKEN: Final = 200
 #: The answer to a client that speaks plain HTTP.
 _PLAIN: Final = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nthis port speaks https\n"
+
+Taker = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
 logger = logging.getLogger(__name__)
 #: Drops the HTTP server's messages about malformed requests: a stranger could fill the disk with them.
@@ -77,15 +79,20 @@ class HttpsServer:
         self._runner: web.AppRunner | None = None
         self._flood = flood
         self._unproven: Counter[str] = Counter()
+        self._connections: dict[asyncio.WriteTransport, str] = {}
 
     @contextlib.asynccontextmanager
     async def listening(self, listener: socket.socket) -> AsyncIterator[None]:
         """Keep the port open on a bound socket for the length of an ``async with`` block."""
         async with attended(self.accept) as take:
-            server = await asyncio.start_server(take, sock=listener)
-            host, port = listener.getsockname()[:2]
-            with contextlib.closing(server), mark(host, port, Use.PEOPLE):
+            with await listen(listener, take):
                 yield
+
+    def hang_up(self, *, keeps_local: bool) -> None:
+        """End all connections, or those of other machines."""
+        for transport, host in list(self._connections.items()):
+            if not (keeps_local and is_loopback(host)):
+                transport.abort()
 
     @contextlib.asynccontextmanager
     async def answering(self, app: web.Application) -> AsyncIterator[None]:
@@ -113,6 +120,7 @@ class HttpsServer:
         remote, source = Connection(reader, writer), source_of(seen)
         is_flood = self._is_flood(source)
         notice_silence(writer.get_extra_info("socket"))
+        self._connections[writer.transport] = peer[0].removeprefix("::ffff:") if peer else ""
         with self._limit_time(source, writer.transport.abort) as proven:
             try:
                 if not is_flood:
@@ -124,6 +132,7 @@ class HttpsServer:
             except (ConnectionError, TimeoutError, asyncio.CancelledError):
                 pass  # the other side is gone, or this one is about to close
             finally:
+                del self._connections[writer.transport]
                 writer.close()
 
     def _is_flood(self, source: str) -> bool:
@@ -167,6 +176,15 @@ class HttpsServer:
             await _join(tunnel, remote, local)
         finally:
             local.writer.close()
+
+
+async def listen(listener: socket.socket, take: Taker) -> contextlib.ExitStack:
+    """Pass the connections of a bound socket to ``take``; return what closes the port, and leaves them."""
+    host, port = listener.getsockname()[:2]
+    with contextlib.ExitStack() as stack:
+        stack.callback((await asyncio.start_server(take, sock=listener)).close)
+        stack.enter_context(mark(host, port, Use.PEOPLE))
+        return stack.pop_all()
 
 
 async def _first_message(reader: asyncio.StreamReader) -> bytes:

@@ -20,6 +20,7 @@ from aiohttp import WSMsgType, web
 
 from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.api.watch_cache import Board
+from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.roles import Access
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.logs import workload_lines
@@ -72,6 +73,20 @@ class Live(NamedTuple):
     watched: list[Asked] | None = None
 
 
+class Shell(msgspec.Struct, frozen=True):
+    """An answer that continues as a WebSocket with a shell in a replica (``shell.py``)."""
+
+    context: Context
+    ref: str
+    replica: int | None
+
+
+async def shell(call: Call[None]) -> Shell:
+    """``GET /v1/workloads/{ref}/shell``."""
+    lookup.workload(call.context, call.ref)
+    return Shell(call.context, call.ref, call.query.replica(call.context, call.ref))
+
+
 async def stream(call: Call[None]) -> Live:
     """``GET /v1/stream``.
 
@@ -95,7 +110,7 @@ class Boards:
     def of(self, context: Context, request: Asked) -> tuple[_Key, Board]:
         """Return the board of a topic and its key."""
         topic = TOPICS[request.topic]
-        key = request.topic, request.ref if topic.is_one else "", context.role, context.access.scope
+        key = request.topic, request.ref if topic.has_ref else "", context.role, context.access.scope
         if key not in self._boards:
             self._boards[key] = Board(context.services.clock, lambda: topic.look(context, request.ref))
         return key, self._boards[key]
@@ -105,7 +120,9 @@ class Boards:
         self._boards.pop(key, None)
 
 
-async def opened(request: web.Request) -> web.WebSocketResponse:
+async def opened(
+    request: web.Request, other_way: str = ", or name topics by  ?watch="
+) -> web.WebSocketResponse:
     """Return the WebSocket of a request.
 
     Raises:
@@ -113,9 +130,7 @@ async def opened(request: web.Request) -> web.WebSocketResponse:
     """
     page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST)
     if not page.can_prepare(request):
-        raise invalid_request(
-            "this route is a WebSocket", "connect with a WebSocket client, or name topics by  ?watch="
-        )
+        raise invalid_request("this route is a WebSocket", f"connect with a WebSocket client{other_way}")
     await page.prepare(request)
     return page
 

@@ -12,7 +12,7 @@ import msgspec
 
 from swarmlet import __version__
 from swarmlet.coordinator.api.descriptions import describe
-from swarmlet.coordinator.api.live import Live
+from swarmlet.coordinator.api.live import Live, Shell
 from swarmlet.coordinator.api.routes import BEFORE, MAX_KEY, ROUTES, SAFE, Route
 from swarmlet.coordinator.control import paging
 from swarmlet.coordinator.control.access.roles import Role
@@ -42,6 +42,7 @@ def _number(low: int, high: int | None = None) -> Object:
 
 #: The schema and the meaning of each parameter of a query, by its name or by a path and its name.
 QUERIES: Final[dict[str, tuple[Object, str]]] = {
+    "about": (_TEXT, "As `people`, and only records that have this id of a node or a workload."),
     "after": (_TEXT, "The `next` of the page before."),
     "all": (_FLAG, "Also list past nodes, ended workloads, or routine records."),
     "before": (_number(1, 2**62), "List only records with a lower number."),
@@ -52,6 +53,7 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
     "limit": (_number(1, paging.MOST), "The most rows of a page; the answer then has `next`."),
     "offset": (_number(0, MOST_BYTES), "The bytes of the file before this part."),
     "parts": (_FLAG, "Send unfinished lines at once."),
+    "people": (_FLAG, "List only what users did, each with a `sentence`; the chain is not checked."),
     "port": (_number(1, 65535), "The port; by default the workload's own."),
     "previous": (_FLAG, "Read the output of an earlier run."),
     "prune": (_FLAG, "List only the objects that `deploy --prune` leaves."),
@@ -68,6 +70,7 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
     ),
     "watch": (_TEXT, 'The topics for server-sent events, as `[{"id": 1, "topic": "nodes"}]`.'),
     "where": (_TEXT, "Constraints with commas between them, as `room==lab`."),
+    "work": (_FLAG, "Also list deployments, restarts and failures of workloads."),
     "/v1/audit limit": (_number(1, paging.MOST_RECORDS), "The most records of a page."),
     "/v1/events after": (_number(0, 2**62), "The number of the last known event."),
     "/v1/events limit": (_number(1, paging.MOST_RECORDS), "The most events; without `after` the newest."),
@@ -121,6 +124,7 @@ _STREAMS: Final[dict[object, dict[str, Object]]] = {
         }
     },
     Upgrade: {"101": {"description": f"The connection carries bytes from now on (`{PROTOCOL}`)."}},
+    Shell: {"101": {"description": "A WebSocket whose binary messages are those of a terminal."}},
     Live: {
         "101": {"description": "A WebSocket, over which the client names topics and gets their changes."},
         "200": {"description": "Server-sent events, with `watch`.", "content": {"text/event-stream": {}}},

@@ -19,6 +19,7 @@ from swarmlet.coordinator.api.handlers import (
     namespaces,
     nodes,
     prometheus,
+    receivers,
     secrets,
     tokens,
     uploads,
@@ -47,9 +48,12 @@ from swarmlet.model.coordinators import CoordinatorList, EnteredView, EnterReque
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.folder_list import FolderList
 from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
+from swarmlet.model.notifications import ReceiverList, ReceiverRequest, ReceiverView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
-from swarmlet.model.pasted_file import PastedFile, TranslationView
+from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
 from swarmlet.model.people import (
+    ApiPortRequest,
+    ApiPortView,
     CredentialRequest,
     CredentialView,
     GrantRequest,
@@ -94,6 +98,7 @@ from swarmlet.model.uploads import (
     SecretView,
 )
 from swarmlet.model.usage import HistoryView, UsageList
+from swarmlet.model.versions import RollbackRequest, VersionList
 from swarmlet.model.views import (
     AuditList,
     ClusterView,
@@ -116,7 +121,9 @@ from swarmlet.model.workload_requests import SubmitRequest
 
 Handler = Callable[
     [Call[Any]],
-    Awaitable[View | msgspec.Raw | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live],
+    Awaitable[
+        View | msgspec.Raw | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live | live.Shell
+    ],
 ]
 
 #: Methods that change nothing; every other one needs an Idempotency-Key (P3).
@@ -134,7 +141,7 @@ class Route(NamedTuple):
         role: The least role of a sender.
         handler: Reads the request, and calls an operation.
         summary: What the route does; the packed programs have no docstrings to take it from.
-        response: The type of the answer in JSON; ``bytes`` for text, or ``Upgrade`` or ``Live``.
+        response: The type of the answer in JSON; ``bytes`` for text, or ``Upgrade``, ``Live``, ``Shell``.
         body: The type of the request in JSON; ``bytes`` for an upload.
         query: The accepted parameters; any other one is refused, as unknown fields are.
         exec: Whether the route leads into replicas, which needs a right of its own.
@@ -165,6 +172,14 @@ ROUTES: tuple[Route, ...] = (
           "Dismiss a problem until it happens again", ProblemList, Nothing),
     Route("DELETE", "/v1/problems/{id}/dismissal", _OPERATOR, cluster.restore_problem,
           "Show a dismissed problem again", ProblemList, Nothing),
+    Route("GET", "/v1/receivers", _ADMIN, receivers.listing,
+          "List the receivers of notifications", ReceiverList),
+    Route("PUT", "/v1/receivers/{name}", _ADMIN, receivers.put,
+          "Add or replace a receiver of notifications", ReceiverView, ReceiverRequest),
+    Route("DELETE", "/v1/receivers/{name}", _ADMIN, receivers.remove,
+          "Remove a receiver of notifications", ReceiverList, Nothing),
+    Route("POST", "/v1/receivers/{name}/trial", _ADMIN, receivers.send_trial,
+          "Send a receiver a trial", ReceiverView, Nothing),
     Route("GET", "/v1/openapi.json", _VIEWER, cluster.description,
           "Describe this API", dict[str, Any], part=True),
     Route("GET", "/v1/metrics", _SCRAPER, prometheus.metrics,
@@ -173,6 +188,8 @@ ROUTES: tuple[Route, ...] = (
           "List the nodes as targets for Prometheus", list[prometheus.Target]),
     Route("POST", "/v1/cluster/pairing", _ADMIN, cluster.set_pairing,
           "Let devices without a token ask to join, or not", ClusterView, PairingRequest),
+    Route("POST", "/v1/cluster/api", _ADMIN, cluster.set_api,
+          "Open or close the port for other machines", ApiPortView, ApiPortRequest),
     Route("POST", "/v1/cluster/key", _ADMIN, cluster.rotate_key,
           "Seal with a new key from now on", KeyView, Nothing),
     Route("GET", "/v1/pairings", _VIEWER, tokens.waiting,
@@ -241,7 +258,8 @@ ROUTES: tuple[Route, ...] = (
     Route("DELETE", "/v1/coordinators/{name}", _ADMIN, coordinators.remove,
           "Remove a coordinator, or a node's vote", CoordinatorList, Nothing, query=("by",)),
     Route("GET", "/v1/events", _VIEWER, cluster.list_events,
-          "List the events of nodes", EventList, query=("after", "limit")),
+          "List the events of nodes, and with `work` those of workloads", EventList,
+          query=("after", "limit", "work")),
     Route("POST", "/v1/events", _OPERATOR, cluster.broadcast,
           "Send a text to every node", EventList, EventRequest),
     Route("GET", "/v1/workloads", _VIEWER, workloads.listing,
@@ -269,6 +287,8 @@ ROUTES: tuple[Route, ...] = (
           "Measure the usage of a workload's replicas", UsageList, part=True),
     Route("POST", "/v1/workloads/{ref}/exec", _OPERATOR, workloads.execute,
           "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True),
+    Route("GET", "/v1/workloads/{ref}/shell", _OPERATOR, live.shell,
+          "Open a shell in a replica, for a browser", live.Shell, query=("replica",), exec=True, part=True),
     Route("POST", "/v1/workloads/{ref}/one-off", _OPERATOR, workloads.one_off,
           "Create a task that runs one command like a service", WorkloadView, OneOffRequest,
           exec=True, part=True),
@@ -285,7 +305,7 @@ ROUTES: tuple[Route, ...] = (
     Route("POST", "/v1/deployments", _OPERATOR, deployments.apply,
           "Deploy the workloads of an application", DeploymentView, DeployRequest, part=True),
     Route("POST", "/v1/deployments/translation", _OPERATOR, deployments.translate,
-          "Turn a pasted Compose file, deploy file or docker run into a request", TranslationView, PastedFile,
+          "Turn a pasted file or docker run into a request", TranslationView, PastedFile,
           part=True),
     Route("POST", "/v1/deployments/images", _OPERATOR, deployments.fetch_images,
           "Let nodes fetch the images of a deployment", bytes, DeployRequest, part=True),
@@ -301,6 +321,14 @@ ROUTES: tuple[Route, ...] = (
           "Exchange every replica for a new one", WorkloadView, Nothing, part=True),
     Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, workloads.steer,
           "Pause, resume or revert an update", WorkloadView, SteerRequest, part=True),
+    Route("GET", "/v1/workloads/{ref}/versions", _VIEWER, workloads.list_versions,
+          "List the last versions of a workload", VersionList, part=True),
+    Route("POST", "/v1/workloads/{ref}/rollback", _OPERATOR, workloads.roll_back,
+          "Deploy an earlier version again", WorkloadView, RollbackRequest, part=True),
+    Route("GET", "/v1/workloads/{ref}/file", _OPERATOR, deployments.file_of,
+          "Show a file in which a workload can be changed", FileView, part=True),
+    Route("PUT", "/v1/workloads/{ref}/file", _OPERATOR, deployments.keep_file,
+          "Keep the text that a workload was deployed from", View, PastedFile),
     Route("POST", "/v1/workloads/{ref}/migrate", _OPERATOR, workloads.migrate,
           "Move a replica to another node", WorkloadView, MigrateRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/trigger", _OPERATOR, workloads.trigger,
@@ -370,7 +398,8 @@ ROUTES: tuple[Route, ...] = (
     Route("DELETE", "/v1/credentials/{id}", _ADMIN, users.revoke,
           "Revoke an access token", UserList, Nothing),
     Route("GET", "/v1/audit", _VIEWER, cluster.audit,
-          "List the audit log", AuditList, query=("after", "limit", "before", "all", "verify")),
+          "List the audit log", AuditList,
+          query=("after", "limit", "before", "all", "verify", "people", "about")),
 )  # fmt: skip
 
 #: The certificate that verifies the port for other machines; the admin socket has this route too.

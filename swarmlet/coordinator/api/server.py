@@ -22,7 +22,7 @@ from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.authorization import authorized_call
 from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, Route
-from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.workloads.streams import Upgrade
@@ -61,7 +61,11 @@ def application(
     app = web.Application(client_max_size=MAX_BODY, middlewares=[_with_catalogue_errors, *middlewares])
     boards, sections = Boards(), Sections(services)
     for route in (*ROUTES, *more):
-        app.router.add_route(route.method, route.path, _endpoint(route, sections, boards, gate))
+        is_shell = route.response is live.Shell
+        endpoint = (
+            partial(_shell, route, sections, gate) if is_shell else _endpoint(route, sections, boards, gate)
+        )
+        app.router.add_route(route.method, route.path, endpoint)
     app.router.add_route("*", KUBERNETES + "/{rest:.*}", partial(_kubernetes, sections, gate))
     return app
 
@@ -129,6 +133,32 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         )
 
     return endpoint
+
+
+async def _shell(
+    route: Route, sections: Sections, gate: Authenticator | None, request: web.Request
+) -> web.StreamResponse:
+    """Serve a shell; a refusal is a message too, since browsers hide the answer to an upgrade."""
+    from swarmlet.coordinator.api import shell  # noqa: PLC0415 - when somebody opens one
+
+    access = local_user(request) if gate is None else gate.greet(request)
+    if "Upgrade" not in request.headers:
+        await live.shell(await authorized_call(route, sections, request, access))
+    page = await live.opened(request, ", or use  stratoswarm exec")
+    proven: Access | None = access
+    if gate is not None and access.is_unproven:
+        proven = await live.introduced(page, partial(gate.admit, request))
+    if proven is None:
+        return page
+    with contextlib.suppress(ConnectionError):
+        try:
+            call = await authorized_call(route, sections, request, proven)
+            with sections.whole.watches.held(proven.actor):
+                await shell.converse(page, await live.shell(call))
+        except SwarmletError as failure:
+            await page.send_str(answers.body_of(failure).decode())
+    await page.close()
+    return page
 
 
 async def _converse(page: web.WebSocketResponse, context: Context, boards: Boards) -> web.StreamResponse:

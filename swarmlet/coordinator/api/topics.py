@@ -34,8 +34,8 @@ class Topic(NamedTuple):
 
     role: Role
     look: Callable[[Context, str], AsyncIterator[tuple[str, bytes]]]
-    #: Whether the topic is the single item that ``ref`` names.
-    is_one: bool = False
+    #: Whether the topic is about the single item that ``ref`` names.
+    has_ref: bool = False
     part: bool = False
 
 
@@ -72,8 +72,9 @@ async def _pairings(context: Context, _ref: str) -> AsyncIterator[tuple[str, byt
         yield row
 
 
-async def _events(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
-    async for row in _listed(await events.listing(context, limit=200), "sequence", {}):
+async def _events(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    listing = await events.listing(context, limit=200, with_work=True, about=ref)
+    async for row in _listed(listing, "sequence", {}):
         yield row
 
 
@@ -98,8 +99,8 @@ TOPICS: Final[Mapping[str, Topic]] = {
     "node-states": Topic(Role.VIEWER, partial(_nodes, quiet=_AGES | _LOADS), part=True),
     "problems": Topic(Role.VIEWER, _problems, part=True),
     "workloads": Topic(Role.VIEWER, _workloads, part=True),
-    "events": Topic(Role.VIEWER, _events),
+    "events": Topic(Role.VIEWER, _events, has_ref=True),
     "pairings": Topic(Role.VIEWER, _pairings),
-    "node": Topic(Role.VIEWER, _node, is_one=True, part=True),
-    "workload": Topic(Role.VIEWER, _workload, is_one=True, part=True),
+    "node": Topic(Role.VIEWER, _node, has_ref=True, part=True),
+    "workload": Topic(Role.VIEWER, _workload, has_ref=True, part=True),
 }

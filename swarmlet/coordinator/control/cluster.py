@@ -10,9 +10,13 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import (
     RotateDataKey,
+    SetApiPort,
     SetPairing,
 )
-from swarmlet.errors import invalid_request
+from swarmlet.errors import Code, SwarmletError, invalid_request
+from swarmlet.model.address import is_ip, parse_address
+from swarmlet.model.coordinators import API_PORT
+from swarmlet.model.people import ApiPortRequest, ApiPortView
 from swarmlet.model.uploads import KeyView
 from swarmlet.model.views import (
     ClusterView,
@@ -32,6 +36,35 @@ async def set_pairing(context: Context, *, on: bool) -> ClusterView:
         SetPairing(at_ms=context.now_ms(), actor=context.actor, key=context.key, on=on)
     )
     return await context.services.overview()
+
+
+async def set_api(context: Context, request: ApiPortRequest) -> ApiPortView:
+    """Open or close the port for other machines, at once and for later starts.
+
+    Raises:
+        SwarmletError: ``SWL-608``: there are several coordinators, or the port cannot be opened.
+    """
+    services, example = context.services, "stratoswarm cluster api on 0.0.0.0:7947"
+    if services.switch_api is None or services.group is not None:
+        detail = "the port stays as it is: several coordinators need it, and a trial of a restore has none"
+        raise invalid_request(detail, "stratoswarm users rm NAME  shuts one user out")
+    try:
+        address = parse_address(request.address, API_PORT) if request.on else None
+    except ValueError:
+        address = None
+    if request.on and not (address and is_ip(address.host)):
+        raise invalid_request(f"{request.address!r} is no IP address to listen on", example)
+    try:
+        note = await services.switch_api(address)
+    except SwarmletError as failure:
+        if failure.code not in {Code.PORT_IN_USE, Code.ADDRESS_NOT_OURS}:
+            raise
+        raise invalid_request(failure.what, "stratoswarm cluster api on 0.0.0.0:7948") from None
+    await context.writer.apply(
+        SetApiPort(at_ms=context.now_ms(), actor=context.actor, key=context.key, address=str(address or ""))
+    )
+    reach = services.reach()
+    return ApiPortView(endpoints=() if reach is None else reach.endpoints, note=note)
 
 
 async def rotate_key(context: Context) -> KeyView:

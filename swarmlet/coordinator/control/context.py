@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
@@ -20,12 +20,14 @@ from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.members import Members
+from swarmlet.coordinator.notifications.outbox import Outbox
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
 from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.state_writer import Listener, StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -34,6 +36,7 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.transfers.schedule import Transfers
 from swarmlet.coordinator.updating.node_updates import NodeUpdates
 from swarmlet.coordinator.updating.own_program import OwnProgram
+from swarmlet.model.address import Address
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import WorkloadSpec
@@ -72,6 +75,11 @@ class Reach(NamedTuple):
     endpoints: tuple[str, ...]
     certificate: str = ""
     pin: bytes = b""
+
+
+async def no_notes() -> Sequence[Note]:
+    """Return the notes of a cluster that has none, or of a part of one."""
+    return ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +126,10 @@ class Services:
     client_leases: ClientLeases = field(default_factory=ClientLeases)
     #: Keeps the output of workloads that ask for it.
     collecting: LogCollector | None = None
+    #: Returns all notes of the cluster.
+    notes: Callable[[], Awaitable[Sequence[Note]]] = no_notes
+    #: The messages that wait for receivers of notifications.
+    outbox: Outbox = field(default_factory=Outbox)
     #: Returns sentences about current problems of the coordinator.
     troubles: Callable[[], tuple[str, ...]] = tuple
     #: The other coordinators; ``None`` without any. ``take_company`` then prepares this one for others.
@@ -127,8 +139,10 @@ class Services:
     take_company: Callable[[], None] = lambda: None
     #: Returns the addresses for other machines; ``None`` if the API is not open to them.
     reach: Callable[[], Reach | None] = lambda: None
-    #: The certificate that identifies the port for this machine's users, if only they have one.
-    local_authority: str = ""
+    #: Returns the certificate that identifies the port for this machine's users, if only they have one.
+    local_authority: Callable[[], str] = str
+    #: Opens or closes the port for other machines, also for later starts; returns a note about those.
+    switch_api: Callable[[Address | None], Awaitable[str]] | None = None
     #: Returns a workload that stays on the nodes of its user; ``permissions.permitted`` calls it.
     allowed: Callable[[WorkloadSpec], WorkloadSpec] = lambda spec: spec
 

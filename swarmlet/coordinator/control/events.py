@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from msgspec import UNSET
+
 from swarmlet.coordinator.control import paging
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing, Next
@@ -21,16 +23,23 @@ from swarmlet.model.views import (
 )
 
 
-async def listing(context: Context, limit: int | None = None, after: int | None = None) -> Listing[Happening]:
+async def listing(
+    context: Context,
+    limit: int | None = None,
+    after: int | None = None,
+    *,
+    with_work: bool = False,
+    about: str = "",
+) -> Listing[Happening]:
     """List the events of nodes since this coordinator started, oldest first.
 
     A cursor is the number of an event. With ``limit`` alone, the answer has the newest events. With ``after``
     too, it has the first events after that number, so that a client that reads page by page misses none.
+    ``with_work`` adds the events of workloads, and ``about`` keeps those of the node or workload of that id.
     """
     paged = limit is not None and after is not None
-    happenings = context.services.mesh.events(
-        after or 0, paging.MOST_RECORDS if paged else limit or paging.USUAL_RECORDS
-    )
+    most = paging.MOST_RECORDS if paged else limit or paging.USUAL_RECORDS
+    happenings = context.services.mesh.happenings.after(after or 0, most, with_work=with_work, about=about)
     return Listing(
         happenings,
         partial(_show_events, context),
@@ -50,6 +59,8 @@ def _show_events(context: Context, part: Sequence[Happening]) -> list[EventView]
             what=event.what,
             node=nodes[event.node_uid].name if event.node_uid in nodes else event.node_uid,
             detail=event.detail,
+            workload=event.workload or UNSET,
+            workload_id=event.workload_id or UNSET,
         )
         for event in part
     ]

@@ -56,13 +56,13 @@ def _unpacked(packed: bytes, name: str) -> bytes:
 async def history(context: Context, ref: str, *, week: bool) -> HistoryView:
     """Return the measurements of the last hour, or of the last ``week``."""
     node, services = await lookup.node(context, ref), context.services
-    boot, wall_ms = services.clock.boot(), services.clock.wall_ms()
-    first, step, values = services.history.of(node.node_uid, boot, week=week)
+    now_s = context.now_ms() / 1000
+    first, step, values = services.history.of(node.node_uid, now_s, week=week)
     cpu, memory, temperature, disk, network = zip(*values, strict=True)
     return HistoryView(
         node_uid=node.node_uid,
-        begun_ms=(await services.overview()).started_ms,
-        from_ms=wall_ms - round((boot - first) * 1000),
+        begun_ms=round(1000 * min(services.history.begun_s, now_s)),
+        from_ms=round(first * 1000),
         step_ms=step * 1000,
         cpu_permille=cpu,
         memory_permille=memory,

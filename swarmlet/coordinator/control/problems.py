@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control import nodes
 from swarmlet.coordinator.control.access.roles import Role
@@ -54,7 +54,7 @@ async def dismiss(context: Context, problem_id: str, *, undo: bool) -> ProblemLi
             key=context.key,
             intent=context.intent(),
             name=found.view.summary,
-            symptoms=found.symptoms,
+            symptoms=found.keys,
             undo=undo,
         )
     )
@@ -80,7 +80,7 @@ async def expire(context: Context, absent_before: set[str]) -> set[str]:
     dismissed = await context.reader.read(dismissals.dismissals)
     if not dismissed:
         return set()
-    absent = dismissed.keys() - {key for problem in await _current(context) for key in problem.symptoms}
+    absent = dismissed.keys() - {key for problem in await _current(context) for key in problem.keys}
     if over := tuple(sorted(absent & absent_before)):
         await context.writer.apply(
             ExpireDismissals(at_ms=context.now_ms(), actor=context.actor, symptoms=over)
@@ -88,14 +88,27 @@ async def expire(context: Context, absent_before: set[str]) -> set[str]:
     return absent - absent_before
 
 
+class Survey(NamedTuple):
+    """All that is wrong now, with the nodes and the dismissals."""
+
+    found: list[symptoms.Symptom | symptoms.Stranded]
+    nodes: list[NodeRow]
+    dismissed: Mapping[str, dismissals.Dismissal]
+
+
 async def _current(context: Context) -> list[Problem]:
+    return problems(*await survey(context))
+
+
+async def survey(context: Context) -> Survey:
+    """Look at all nodes, notes and workloads."""
     rows: list[NodeRow] = await (await nodes.listing(context, RequestedPage(), brief=True)).views()
     found: list[symptoms.Symptom | symptoms.Stranded] = [one for row in rows for one in symptoms.of_node(row)]
-    notes = (await context.services.overview()).notes
-    found += symptoms.of_notes(notes)
-    found += await _of_workloads(context, notes)
+    notes = await context.services.notes()
+    found += map(symptoms.of_note, notes)
+    found += await _of_workloads(context, [str(note) for note in notes])
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
-    return problems(found, rows, dismissed)
+    return Survey(found, rows, dismissed)
 
 
 async def _of_workloads(context: Context, notes: Sequence[str]) -> list[symptoms.Symptom | symptoms.Stranded]:

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import AsyncIterator, Callable, Mapping
+from functools import partial
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
@@ -32,6 +33,8 @@ _CONNECT_S: Final = 5.0
 _LONGEST: Final = 64 * 1024
 _PASSED_ON: Final = ("Idempotency-Key", "Content-Type", "Content-Length")
 _ANSWERED: Final = ("Content-Type", "Failure-Mark")
+#: Takes the JSON of a request, and returns that of its answer.
+Action = Callable[[bytes], bytes]
 
 
 class Behind(NamedTuple):
@@ -56,14 +59,12 @@ class Behind(NamedTuple):
 class Relay:
     """The server of one ``stratoswarm ui``."""
 
-    def __init__(
-        self, behind: Behind, sessions: Sessions, host: str, invite: Callable[[bytes], bytes]
-    ) -> None:
+    def __init__(self, behind: Behind, sessions: Sessions, host: str, actions: Mapping[str, Action]) -> None:
         """Serve as ``host``, which is ``ADDRESS:PORT`` as the browser names it, and as ``localhost``.
 
-        ``invite`` makes a join token on this machine, on a thread: its key is not the coordinator's to know.
+        ``actions`` answer paths on this machine, on a thread: the coordinator must not know a token's key.
         """
-        self._invite = invite
+        self._actions = actions
         self._behind = behind
         self._sessions = sessions
         self._hosts = {host, f"localhost:{host.rpartition(':')[2]}"}
@@ -75,8 +76,10 @@ class Relay:
         app = web.Application(middlewares=[self._guard], client_max_size=2 * 1024 * 1024)
         add_files(app)
         app.router.add_post("/session", self._begin)
-        app.router.add_post("/invitation", self._invited)
+        for path, action in self._actions.items():
+            app.router.add_post(path, partial(_act, action))
         app.router.add_get("/v1/stream", self._stream)
+        app.router.add_get("/v1/workloads/{ref}/shell", self._stream)
         app.router.add_route("*", "/v1/{rest:.*}", self._pass_on)
         runner = web.AppRunner(
             app, access_log=None, shutdown_timeout=0.5, handler_cancellation=True, auto_decompress=False
@@ -104,7 +107,8 @@ class Relay:
         host, origin = request.headers.get("Host"), request.headers.get("Origin")
         if host not in self._hosts or origin not in {None, f"http://{host}"}:
             return web.Response(status=403, text="open the page at the address that stratoswarm ui printed\n")
-        if request.path.startswith(("/v1/", "/invitation")) and request.path_qs != "/v1/stream":
+        is_socket = request.match_info.handler == self._stream and "Upgrade" in request.headers
+        if (request.path.startswith("/v1/") or request.path in self._actions) and not is_socket:
             _, _, session = request.headers.get("Authorization", "").partition("Bearer ")
             if not self._sessions.left_s(session):
                 return _refusal(error(Code.NO_SESSION), 401)
@@ -122,11 +126,6 @@ class Relay:
         if session is None:
             return _refusal(error(Code.NO_SESSION), 401)
         return web.json_response({"session": session, "invites": True}, headers=HEADERS)
-
-    async def _invited(self, request: web.Request) -> web.Response:
-        """``POST /invitation``: a join token and what to paste on the device."""
-        body = await asyncio.to_thread(self._invite, await request.read())
-        return web.Response(body=body, content_type="application/json", headers=HEADERS)
 
     # ---- what is passed on
 
@@ -153,8 +152,8 @@ class Relay:
             return response
 
     async def _stream(self, request: web.Request) -> web.StreamResponse:
-        """``GET /v1/stream``: a browser cannot send a header along; the first message proves the session."""
-        if request.path_qs != request.path:  # no WebSocket, and its header has proved the session
+        """Pass a WebSocket on: a browser cannot send a header along, so its first message has the session."""
+        if "Upgrade" not in request.headers:  # its header has proved the session
             return await self._pass_on(request)
         page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST, compress=False)
         await page.prepare(request)
@@ -167,14 +166,14 @@ class Relay:
             return page
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(left_s):
-                await self._join(page)
+                await self._join(page, request.raw_path)
         await page.close(code=4401, message=b"the session is over")
         return page
 
-    async def _join(self, page: web.WebSocketResponse) -> None:
+    async def _join(self, page: web.WebSocketResponse, path: str) -> None:
         """Pass messages on, both ways, until one side ends."""
         try:
-            async with self._ask.ws_connect(f"{self._behind.url}/v1/stream", max_msg_size=0) as far:
+            async with self._ask.ws_connect(f"{self._behind.url}{path}", max_msg_size=0) as far:
                 await wait_for_first(_pour(page, far), _pour(far, page))
         except aiohttp.ClientError:
             await page.close(code=4503, message=b"the coordinator does not answer")
@@ -188,6 +187,11 @@ class Relay:
         return self._asking
 
 
+async def _act(action: Action, request: web.Request) -> web.Response:
+    body = await asyncio.to_thread(action, await request.read())
+    return web.Response(body=body, content_type="application/json", headers=HEADERS)
+
+
 class _Proof(msgspec.Struct, forbid_unknown_fields=True):
     auth: str
 
@@ -198,9 +202,12 @@ async def _pour(
 ) -> None:
     with contextlib.suppress(ConnectionError):
         async for message in source:
-            if message.type is not aiohttp.WSMsgType.TEXT:
+            if message.type is aiohttp.WSMsgType.TEXT:
+                await sink.send_str(message.data)
+            elif message.type is aiohttp.WSMsgType.BINARY:
+                await sink.send_bytes(message.data)
+            else:
                 return
-            await sink.send_str(message.data)
 
 
 def _refusal(failure: SwarmletError, status: int) -> web.Response:

@@ -59,7 +59,7 @@ class Authenticator:
     def __init__(self, people: People, clock: Clock, proxies: Proxies = Proxies()) -> None:  # noqa: B008 - a value
         self._people = people
         self._clock = clock
-        self._proxies = proxies
+        self.proxies = proxies
         self._limiter = Limiter()
         #: By the ``id()`` of the request, which is unique until :meth:`watch` ends.
         self._open_requests: dict[int, _Visit] = {}
@@ -85,7 +85,7 @@ class Authenticator:
         """Return the access of the person whom a proxy names; ``None`` if no proxy names one."""
         if not isinstance(visitor, Visitor):
             return None
-        name = self._proxies.signed_in(visitor.seen, request.headers.getall(self._proxies.header, ()))
+        name = self.proxies.signed_in(visitor.seen, request.headers.getall(self.proxies.header, ()))
         if not name:
             return None
         access = self._person_access(name)
@@ -136,7 +136,7 @@ class Authenticator:
     async def watch(self, request: web.Request, handler: Any) -> web.StreamResponse:
         """Refuse requests from pages of other sites, and drop a request from the list when it is over."""
         visitor = opener(request)
-        if isinstance(visitor, Visitor) and self._proxies.has(visitor.seen):
+        if isinstance(visitor, Visitor) and self.proxies.has(visitor.seen):
             visitor.proven()  # many people share its address
         # The page's files are no secret, and without its script a browser would not show this refusal.
         is_script = request.method == "GET" and re.fullmatch(r"(/vendor)?/\w+\.js", request.path)

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.host.counters import read_number, write_number
-from swarmlet.coordinator.mesh.node_events import Happening, Happenings
+from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.mesh.round_trips import Measuring
 from swarmlet.coordinator.nodes.connections import Handler, Peer, node_bytes
 from swarmlet.coordinator.nodes.session import Phase
@@ -306,10 +306,6 @@ class Hub:
         with contextlib.suppress(_native.NativeError):
             return MeshViews(self._mesh.members(uids))
         return {}
-
-    def events(self, after: int, most: int) -> tuple[Happening, ...]:
-        """Return the events after number ``after``, oldest first."""
-        return self.happenings.after(after, most)
 
     async def measure(self, node: NodeRecord, other: NodeRecord) -> m.MeshMeasured:
         """Return one node's view of another.

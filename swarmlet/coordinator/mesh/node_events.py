@@ -1,4 +1,4 @@
-"""Keeps the newest events about nodes, from their leases and from gossip. Pure.
+"""Keeps the newest events about nodes, from their leases and from gossip, and about workloads. Pure.
 
 The events are in memory and limited. They are for display; the command log has all decisions.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, NamedTuple
 
-#: Most events that are kept.
+#: Most events that are kept of nodes, and as many of workloads.
 MOST: Final = 1000
 
 
@@ -22,6 +22,8 @@ class Happening(NamedTuple):
         what: A stable word for the kind of event.
         node_uid: The node that the event is about.
         detail: The reason, or the text of a user's event.
+        workload_id: The workload that the event is about.
+        workload: Its name.
     """
 
     sequence: int
@@ -30,6 +32,8 @@ class Happening(NamedTuple):
     what: str
     node_uid: str
     detail: str
+    workload_id: str = ""
+    workload: str = ""
 
 
 class Happenings:
@@ -41,6 +45,7 @@ class Happenings:
 
     def __init__(self, first: int) -> None:
         self._kept: deque[Happening] = deque(maxlen=MOST)
+        self._of_work: dict[str, Happening] = {}
         self._last = first
 
     def add(self, at_ms: int, source: str, what: str, node_uid: str, detail: str = "") -> None:
@@ -58,7 +63,22 @@ class Happenings:
             what = "interruption" if notice else "withdrawn"
             self.add(at_ms, "cloud", what, node_uid, detail or "its provider no longer takes it away")
 
-    def after(self, sequence: int, most: int) -> tuple[Happening, ...]:
-        """Return the newest ``most`` events after number ``sequence``, oldest first."""
-        newer = [happening for happening in self._kept if happening.sequence > sequence]
+    def add_of_work(self, key: str, event: Happening) -> None:
+        """Add an event of a workload in place of the last with its key, unless that one says the same."""
+        if key in self._of_work and self._of_work[key].detail == event.detail:
+            return
+        self._last += 1
+        self._of_work.pop(key, None)
+        self._of_work[key] = event._replace(sequence=self._last)
+        if len(self._of_work) > MOST:
+            del self._of_work[next(iter(self._of_work))]
+
+    def after(
+        self, sequence: int, most: int, *, with_work: bool = False, about: str = ""
+    ) -> tuple[Happening, ...]:
+        """Return the newest ``most`` events after number ``sequence``, oldest first; ``about`` is an id."""
+        events = sorted((*self._kept, *self._of_work.values())) if with_work else self._kept
+        newer = [
+            one for one in events if one.sequence > sequence and about in {"", one.node_uid, one.workload_id}
+        ]
         return tuple(newer[-most:])

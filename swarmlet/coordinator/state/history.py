@@ -1,14 +1,14 @@
 """Keeps the measurements of nodes of the last hour and the last week, in a limited amount of memory. Pure.
 
-Each value has 16 bits. With more nodes there are fewer values per node, further apart. The history is only in
-memory, and starts empty with the coordinator, so that no disk is written every ten seconds.
+Each value has 16 bits. With more nodes there are fewer values per node, further apart. The values of the week
+can be taken out and restored; those of the hour are only in memory, so that no disk is written so often.
 """
 
 from __future__ import annotations
 
 import math
 from array import array
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.model.health import Reading
@@ -37,6 +37,7 @@ class Values(NamedTuple):
 
 
 _NOTHING: Final = Values()
+_GAP: Final = array("H", [_UNKNOWN]) * len(_NOTHING)
 
 
 class _Series:
@@ -52,15 +53,18 @@ class _Series:
         self.packed = array("H", [_UNKNOWN]) * (length * len(_NOTHING))
 
     def put(self, step_number: int, values: Values) -> None:
+        self.put_packed(step_number, _pack(values))
+
+    def put_packed(self, step_number: int, numbers: Sequence[int]) -> None:
         if self.last:
             for missed in range(max(self.last + 1, step_number - self.length + 1), step_number):
-                self._write(missed, _NOTHING)
-        self._write(step_number, values)
+                self.packed[self.place(missed)] = _GAP
+        self.packed[self.place(step_number)] = array("H", numbers)
         self.last = step_number
 
-    def _write(self, step_number: int, values: Values) -> None:
+    def place(self, step_number: int) -> slice:
         offset = step_number % self.length * len(_NOTHING)
-        self.packed[offset : offset + len(_NOTHING)] = array("H", _pack(values))
+        return slice(offset, offset + len(_NOTHING))
 
     def read(self, first: int, last: int) -> list[Values]:
         """Return the values from one number to another, both included."""
@@ -71,8 +75,7 @@ class _Series:
         ]
 
     def _at(self, step_number: int) -> Values:
-        offset = step_number % self.length * len(_NOTHING)
-        return _unpack(self.packed[offset : offset + len(_NOTHING)])
+        return _unpack(self.packed[self.place(step_number)])
 
     def halved(self) -> _Series:
         """Return a series over the same time with half as many values."""
@@ -96,11 +99,13 @@ class _NodeHistory:
 
 
 class History:
-    """The values of all nodes. Times are seconds of the boot clock."""
+    """The values of all nodes. Times are Unix seconds."""
 
     def __init__(self, budget: int = BUDGET) -> None:
         self._budget = budget
         self._scale = 1
+        #: The time of the first value.
+        self.begun_s = math.inf
         self._courses: dict[str, _NodeHistory] = {}
 
     @property
@@ -110,10 +115,7 @@ class History:
 
     def put(self, node_uid: str, now_s: float, reading: Reading) -> None:
         """Add a reading of a node."""
-        course = self._courses.get(node_uid)
-        if course is None:
-            course = self._courses[node_uid] = _NodeHistory(self._scale)
-            self._fit()
+        course = self._course(node_uid, now_s)
         total_bytes = reading.net_rx + reading.net_tx
         values = _values(reading, _rate(course.before, now_s, total_bytes))
         course.before = now_s, total_bytes
@@ -125,6 +127,28 @@ class History:
         if finished > week.last:
             ratio = week.step // hour.step
             week.put(finished, mean(hour.read(finished * ratio, (finished + 1) * ratio - 1)))
+
+    def _course(self, node_uid: str, now_s: float) -> _NodeHistory:
+        """Return the history of a node; one from the future, after a wrong clock, begins anew."""
+        course = self._courses.get(node_uid)
+        if course is None or course.week.last * course.week.step > now_s + course.week.step:
+            course = self._courses[node_uid] = _NodeHistory(self._scale)
+            self._fit()
+        self.begun_s = min(self.begun_s, now_s)
+        return course
+
+    def finished(self, now_s: float) -> tuple[int, dict[str, Sequence[int]]]:
+        """Return the time of the week's last finished step, and the packed values that nodes have of it."""
+        step = WEEK[0] * self._scale
+        number = int(now_s // step) - 1
+        weeks = ((uid, course.week) for uid, course in self._courses.items() if course.week.last == number)
+        return number * step, {uid: week.packed[week.place(number)] for uid, week in weeks}
+
+    def restore(self, node_uid: str, at_s: int, numbers: Sequence[int]) -> None:
+        """Add packed values of :meth:`finished`, the oldest first."""
+        week = self._course(node_uid, at_s).week
+        if at_s // week.step > week.last:
+            week.put_packed(at_s // week.step, numbers)
 
     def keep(self, node_uids: Collection[str]) -> None:
         """Remove the histories of all other nodes."""

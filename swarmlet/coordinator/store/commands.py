@@ -21,6 +21,7 @@ from swarmlet.coordinator.store.work_commands import (
     ChangeObjects,
     Deploy,
     EnterReplica,
+    KeepPastedFile,
     PlanAssignments,
     PushImage,
     ReadSecrets,
@@ -59,6 +60,12 @@ class SetPairing(Command, frozen=True, kw_only=True, tag="set-pairing"):
     """Turn pairing on or off: whether devices without a token may request an approval."""
 
     on: bool
+
+
+class SetApiPort(Command, frozen=True, kw_only=True, tag="set-api-port"):
+    """Record that the port for other machines was opened at ``address``, or closed; a file keeps that."""
+
+    address: str = ""
 
 
 class RotateDataKey(Command, frozen=True, kw_only=True, tag="turn-key"):
@@ -405,10 +412,41 @@ class ExpireDismissals(Command, frozen=True, kw_only=True, tag="expire-dismissal
     symptoms: tuple[str, ...]
 
 
+class SetReceiver(Command, frozen=True, kw_only=True, tag="set-receiver"):
+    """Store a receiver of notifications; ``value`` is its sealed URL, ``service`` its kind for people."""
+
+    name: str
+    service: str
+    value: bytes
+
+
+class RemoveReceiver(Command, frozen=True, kw_only=True, tag="remove-receiver"):
+    """Delete a receiver of notifications; the notices go with the last one."""
+
+    name: str
+
+
+class Notice(msgspec.Struct, frozen=True):
+    """A problem that receivers were told of; ``symptoms`` has the subject and the kind of each key."""
+
+    notice_id: str
+    summary: str
+    since_ms: int
+    symptoms: dict[str, tuple[str, str]]
+
+
+class RecordNotices(Command, frozen=True, kw_only=True, tag="record-notices"):
+    """Store new and changed notices, and delete those that are over."""
+
+    notices: tuple[Notice, ...] = ()
+    over: tuple[str, ...] = ()
+
+
 AnyCommand = (
     InitCluster
     | RenewIntermediate
     | SetPairing
+    | SetApiPort
     | RotateDataKey
     | MintToken
     | RevokeToken
@@ -460,6 +498,10 @@ AnyCommand = (
     | UpdateCoordinator
     | DismissProblem
     | ExpireDismissals
+    | SetReceiver
+    | RemoveReceiver
+    | RecordNotices
+    | KeepPastedFile
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their
@@ -476,6 +518,7 @@ URGENT = (
     ConfirmCertificate,
     RenewIntermediate,
     SetPairing,
+    SetApiPort,
     SetAvailability,
     StopWorkload,
     StopNodeUpdate,

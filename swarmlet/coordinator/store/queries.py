@@ -18,6 +18,7 @@ from swarmlet.coordinator.store.audit import AuditRecord, AuditVerdict, Head, un
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.coordinator.store.compaction import unpacked
 from swarmlet.coordinator.store.results import Admission, AdmissionFacts, ChangedRecords, Result, Snapshot
+from swarmlet.coordinator.store.schema import OF_USERS
 from swarmlet.model.coordinators import CoordinatorRecord, VoterRecord
 from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import RETURNED
@@ -451,6 +452,16 @@ def recorded_ms(db: sqlite3.Connection) -> int:
 def head(db: sqlite3.Connection) -> Head:
     """Return the newest record's number and hash."""
     return Head(*db.execute("SELECT seq, hash FROM head").fetchone())
+
+
+def audit_of_users(db: sqlite3.Connection, before: int | None, limit: int, about: str) -> list[AuditRecord]:
+    """Return the records that users have caused, newest first; with ``about`` those that have this id."""
+    found = db.execute(
+        f"SELECT {rows.LOG} FROM log WHERE {OF_USERS} AND seq < ? AND instr(payload, ?)"  # noqa: S608 - own text
+        " ORDER BY seq DESC LIMIT ?",
+        (1 << 62 if before is None else before, about.encode(errors="replace"), limit),
+    )
+    return [*map(rows.record, found)]
 
 
 def audit(

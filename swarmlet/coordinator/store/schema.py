@@ -40,7 +40,14 @@ STATE_TABLES: Final = (
     "node_update_step",
     "object",
     "dismissal",
+    "receiver",
+    "notice",
+    "revision",
+    "pasted",
 )
+
+#: Selects the records of the audit log that people and robots have caused; an index has this very text.
+OF_USERS: Final = "audited = 1 AND actor <> 'coordinator' AND actor NOT GLOB 'node:*'"
 
 _FIRST: Final = (
     """
@@ -411,6 +418,43 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
             at_ms INTEGER NOT NULL
         ) STRICT, WITHOUT ROWID
         """,
+    ),
+    # Receivers of notifications with their sealed URLs, and the problems that they were told of.
+    (
+        """
+        CREATE TABLE receiver (
+            name TEXT PRIMARY KEY,
+            service TEXT NOT NULL,
+            value BLOB NOT NULL,
+            set_ms INTEGER NOT NULL,
+            set_by TEXT NOT NULL
+        ) STRICT, WITHOUT ROWID
+        """,
+        "CREATE TABLE notice (notice_id TEXT PRIMARY KEY, content BLOB NOT NULL) STRICT",
+        # The last versions of workloads that were updated, for people: no node needs them.
+        """
+        CREATE TABLE revision (
+            workload_id TEXT NOT NULL REFERENCES workload (workload_id),
+            version INTEGER NOT NULL,
+            spec TEXT NOT NULL,
+            env BLOB,
+            at_ms INTEGER NOT NULL,
+            actor TEXT NOT NULL,
+            failure TEXT NOT NULL DEFAULT '',
+            failed_ms INTEGER,
+            PRIMARY KEY (workload_id, version)
+        ) STRICT
+        """,
+        # The sealed text that was pasted last for an application, or for a workload without one.
+        """
+        CREATE TABLE pasted (
+            name TEXT PRIMARY KEY,
+            value BLOB NOT NULL,
+            at_ms INTEGER NOT NULL,
+            actor TEXT NOT NULL
+        ) STRICT
+        """,
+        f"CREATE INDEX IF NOT EXISTS log_of_users ON log (seq) WHERE {OF_USERS}",
     ),
 )
 

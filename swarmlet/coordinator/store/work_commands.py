@@ -138,6 +138,13 @@ class ReadSecrets(Command, frozen=True, kw_only=True, tag="read-secrets"):
     name: str
 
 
+class KeepPastedFile(Command, frozen=True, kw_only=True, tag="keep-pasted-file"):
+    """Store the sealed text that an application was deployed from, so that it can be edited."""
+
+    name: str
+    value: bytes
+
+
 class Place(msgspec.Struct, frozen=True, omit_defaults=True):
     """The placement of one replica on one node; without ``version`` it has that of its workload."""
 

@@ -10,8 +10,10 @@ import asyncio
 from functools import partial
 from typing import Final, NamedTuple
 
+from swarmlet.clock import spoken
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
     application_of,
@@ -21,15 +23,18 @@ from swarmlet.coordinator.transfers.application_lookup import (
 from swarmlet.coordinator.transfers.backups import back_up
 from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
+from swarmlet.model.problems import ProblemKind
 from swarmlet.model.spec import BackupPolicy, Schedule
 
 #: Seconds between two looks at the schedules.
 LOOK_S: Final = 20.0
 #: Seconds after which a failed backup is tried again; each further failure doubles them, up to the second.
 _RETRY_S, _MOST_RETRY_S = 60.0, 3600.0
+#: Seconds after which a due backup counts as missed, although it has not failed.
+OVERDUE_S: Final = 3 * 3600
 
 
 class _Try(NamedTuple):
@@ -39,6 +44,14 @@ class _Try(NamedTuple):
     began_ms: int
     failures: int
     last_failure: str
+
+    @property
+    def failure(self) -> str:
+        """Why the last backup that has ended failed; empty if it did not."""
+        view = self.job.view
+        if view.code == Code.REQUEST_REFUSED:  # nobody has sent a request
+            return "; ".join(filter(None, map(view.fields.get, ("detail", "hint"))))
+        return view.stage if view.code else "" if view.ended else self.last_failure
 
 
 def is_due(cluster: ClusterState, application: Application, policy: BackupPolicy, now_ms: int) -> bool:
@@ -62,6 +75,8 @@ class Transfers:
         self.steps = steps
         self.jobs = Jobs(tasks)
         self._tries: dict[str, _Try] = {}
+        #: The Unix second since which this coordinator knows each backup to be due.
+        self._due: dict[str, int] = {}
 
     async def run(self) -> None:
         """Look at the schedules until cancelled, which ends all jobs too."""
@@ -80,12 +95,13 @@ class Transfers:
             for row in cluster.workloads.values()
             if row.spec.backup and row.spec.backup.schedule and not row.stopping
         }
-        due = {name: found for name, found in scheduled.items() if is_due(cluster, *found, now_ms)}
+        due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms)]
+        self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
         if any(not last.job.view.ended for last in self._tries.values()):
             return
-        self._tries = {name: last for name, last in self._tries.items() if name in due}
+        self._tries = {name: last for name, last in self._tries.items() if name in self._due}
         for name in sorted(due, key=lambda name: self._tries[name].began_ms if name in self._tries else 0):
-            if self._may_try(name, now_ms) and self._begin(*due[name], now_ms):
+            if self._may_try(name, now_ms) and self._begin(*scheduled[name], now_ms):
                 return
 
     def _may_try(self, name: str, now_ms: int) -> bool:
@@ -107,22 +123,19 @@ class Transfers:
         except SwarmletError:
             return False
         last = self._tries.get(name)
-        failure = last.job.view.stage if last and last.job.view.code else ""
+        failure = last.failure if last and last.job.view.code else ""
         self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure)
         return True
 
-    def notes(self) -> tuple[str, ...]:
-        """Return a sentence for each application whose last scheduled backup failed."""
-        failures = {
-            name: last.job.view.stage
-            if last.job.view.code
-            else ""
-            if last.job.view.ended
-            else last.last_failure
-            for name, last in self._tries.items()
-        }
-        return tuple(
-            f"the scheduled backup of {name} failed, and is tried again: {failure}"
-            for name, failure in failures.items()
-            if failure
-        )
+    def notes(self) -> tuple[Note, ...]:
+        """Return a note for each application whose scheduled backup has failed or is overdue."""
+        now_s, notes = self.steps.clock.wall_ms() // 1000, []
+        for name, since_s in self._due.items():
+            key, subject = f"backup:{name}", f"the scheduled backup of {name}"
+            if name in self._tries and (failure := self._tries[name].failure):
+                notes.append(Note(key, f"{subject} failed, and is tried again", failure))
+            elif now_s - since_s > OVERDUE_S:
+                is_running = name in self._tries and not self._tries[name].job.view.ended
+                why = "it still runs" if is_running else "it waits for another copy of volumes"
+                notes.append(Note(key, f"{subject} is {spoken(now_s - since_s)} overdue", why))
+        return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)

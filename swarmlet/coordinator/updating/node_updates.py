@@ -21,6 +21,7 @@ from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import node_updates as stored
 from swarmlet.coordinator.store.command import ACTOR
@@ -172,13 +173,13 @@ class NodeUpdates:
             await self._parts.state_writer.apply(command)
             return await self._view()
 
-    def notes(self) -> tuple[str, ...]:
-        """Return a sentence for people while the update is halted."""
+    def notes(self) -> tuple[Note, ...]:
+        """Return a note while the update is halted."""
         halt = halt_of(self._steps, self._cluster.called)
         if self._update is None or self._update.stopped or not halt:
             return ()
-        advice = "stratoswarm nodes update --status"
-        return (f"the update of nodes to {self._update.version} is halted by {halt}; see: {advice}",)
+        summary = f"the update of nodes to {self._update.version} is halted by {halt}"
+        return (Note("node-update", summary, step="see: stratoswarm nodes update --status"),)
 
     # ---- the loop
 

@@ -11,6 +11,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import Site, place_of, proxy_addresses, proxy_node, proxy_replica
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
@@ -97,18 +98,21 @@ class Domains:
         reasons = {url: why if state is DomainState.FAILED else "" for url, (state, why) in verdicts.items()}
         return {url: why and _HIDDEN for url, why in reasons.items()} if self._is_limited else reasons
 
-    def warnings(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[Note]:
         """Yield what keeps a proxy that is on from serving, and the certificates that do not renew."""
         if self._row is not None and self._of_proxy.state is DomainState.FAILED:
-            yield f"no domain is served: {self._of_proxy.why}"
+            yield Note("proxy", "no domain is served", self._of_proxy.why)
         elif self._of_proxy.state is DomainState.SERVED and self._of_proxy.why:
-            yield f"domains: {self._of_proxy.why}"
+            yield Note("proxy-port", f"domains: {self._of_proxy.why}")
         if empty := [one.url for one in self._empty()]:
-            yield f"no pod is behind the Ingress of {few(empty, 3)};  {_SERVICES_SAY}"
+            yield Note(
+                "ingress", f"no pod is behind the Ingress of {few(empty, 3)}", step=f" {_SERVICES_SAY}"
+            )
         if overdue := sorted(
             name for name, one in self._status.certificates.items() if one.is_overdue(self._now_ms)
         ):
-            yield f"the certificate of {few(overdue, 3)} runs out:  stratoswarm domains  says why"
+            summary = f"the certificate of {few(overdue, 3)} runs out"
+            yield Note("certificates", summary, step=" stratoswarm domains  says why", mark=":")
 
     def _empty(self) -> Iterator[DomainView]:
         """Yield the paths of Ingresses that no workload has."""

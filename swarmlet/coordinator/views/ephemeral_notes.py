@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from swarmlet.clock import spoken
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, TokenRecord
 
@@ -17,19 +18,18 @@ _SHOWN: Final = 5
 
 def ephemeral_notes(
     tokens: Collection[TokenRecord], down: Iterable[NodeRecord], now_ms: int
-) -> Iterator[str]:
+) -> Iterator[Note]:
     """Yield the warnings about ephemeral tokens that are not revoked, and their nodes that stay down."""
     for token in tokens:
         if note := _token_note(token, now_ms):
             yield note
     if names := sorted(node.name for node in down if node.profile.volumes):
-        yield (
-            f"ephemeral nodes are down and stay because they have volumes: {few(names, _SHOWN)}; start them,"
-            f" or give their data up:  stratoswarm nodes rm {names[0]} --leave-volumes"
-        )
+        summary = "ephemeral nodes are down and stay because they have volumes"
+        step = f"start them, or give their data up:  stratoswarm nodes rm {names[0]} --leave-volumes"
+        yield Note("ephemeral-volumes", summary, few(names, _SHOWN), step)
 
 
-def _token_note(token: TokenRecord, now_ms: int) -> str:
+def _token_note(token: TokenRecord, now_ms: int) -> Note | None:
     left_ms, name = token.expires_ms - now_ms, f"the ephemeral token {token.jti[:12]}"
     way = (
         "put a new one into the launch template:  stratoswarm cluster create-join-token --ephemeral,"
@@ -37,8 +37,8 @@ def _token_note(token: TokenRecord, now_ms: int) -> str:
     )
     if left_ms <= 0:
         is_of_interest = token.uses or -left_ms < _AFTER_MS
-        ago = spoken(-left_ms / 1000)
-        return f"{name} expired {ago} ago, so its group gets no new nodes; {way}" if is_of_interest else ""
+        summary = f"{name} expired {spoken(-left_ms / 1000)} ago, so its group gets no new nodes"
+        return Note(f"token:{token.jti}", summary, step=way) if is_of_interest else None
     if left_ms <= min(_BEFORE_MS, (token.expires_ms - token.created_ms) // 4):
-        return f"{name} expires in {spoken(left_ms / 1000)}; {way}"
-    return ""
+        return Note(f"token:{token.jti}", f"{name} expires in {spoken(left_ms / 1000)}", step=way)
+    return None

@@ -13,6 +13,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, why_lost
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
@@ -24,8 +25,6 @@ _Row = TypeVar("_Row")
 _SLICE = 200
 #: Most notes of one kind.
 _MOST_NOTES = 5
-#: The beginning of the notes about updates that have failed.
-FAILED_UPDATE = "the last update of"
 
 
 class FixedValues(NamedTuple):
@@ -69,7 +68,7 @@ async def overview(
         downloads=facts.downloads,
         nodes=nodes,
         workloads=workloads,
-        notes=(*facts.notes, *_first(_lost_volumes(cluster)), *_first(_failed_pulls(cluster))),
+        notes=(*facts.notes, *_first(map(str, lost_volume_notes(cluster))), *_first(_failed_pulls(cluster))),
         reassignment_suspended=planning.suspended,
         stats=stats(),
     )
@@ -82,8 +81,12 @@ def _first(notes: Iterable[str]) -> list[str]:
     return every if more <= 0 else [*every[:_MOST_NOTES], f"and {more} more of that kind"]
 
 
-def _lost_volumes(cluster: ClusterState) -> Iterator[str]:
-    return (why_lost(cluster, loss) for loss in losses(cluster))
+def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
+    """Yield a note for each lost volume."""
+    for loss in losses(cluster):
+        volume, (summary, _, step) = loss.volume, why_lost(cluster, loss).partition(";  ")
+        key = f"volume:{loss.node_uid}:{volume.workload}:{volume.replica}:{volume.name}"
+        yield Note(key, summary, step=f" {step}")
 
 
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
@@ -92,7 +95,7 @@ def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
         rollout, pulled = row.rollout, row.spec.pulled
         if pulled and pulled.every and has_failed_update(row):
             name = shown_name(cluster, row.spec)
-            yield f"{FAILED_UPDATE} {name} failed: {rollout.reason};  stratoswarm update status {name}"
+            yield f"the last update of {name} failed: {rollout.reason};  stratoswarm update status {name}"
 
 
 async def counts(cluster: ClusterState) -> tuple[dict[str, int], dict[str, int]]:

@@ -26,6 +26,7 @@ from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
 from swarmlet.system import glibc, interpreter
+from swarmlet.system.authorities import system_bundle
 from swarmlet.system.private_files import sync_tree
 from swarmlet.workloads.persistence.contents import Contents
 
@@ -34,10 +35,6 @@ if TYPE_CHECKING:
 
 #: Suffix of a directory whose packages are incomplete.
 _UNFINISHED = ".new"
-#: The trusted certificates of Debian, Red Hat and SUSE; a standalone build knows none of these paths.
-_CERTIFICATES = (
-    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
-)  # fmt: skip
 #: The directory among packages with their ``sitecustomize``; no import can have its name.
 _START = ".start"
 #: Puts packages where pip would: behind the standard library, before those of the interpreter, and with their
@@ -91,7 +88,7 @@ def variables_of(spec: WorkloadSpec, environment: Environment, path: str) -> dic
         return {}
     env = {"PYTHONUNBUFFERED": "1"}
     if environment.build:
-        trusted = next((file for file in _CERTIFICATES if Path(file).is_file()), None)
+        trusted = system_bundle()
         env |= {"SSL_CERT_FILE": trusted} if trusted else {}
         env |= {"OMP_NUM_THREADS": str(math.ceil(spec.resources.cpu))} if spec.resources.cpu else {}
     env = {name: spec.env.get(name, value) for name, value in env.items()}

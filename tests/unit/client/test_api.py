@@ -12,7 +12,9 @@ from typing import get_args, get_type_hints
 from swarmlet.client import requests
 from swarmlet.client.api import Api
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
-from swarmlet.model.pasted_file import TranslationView
+from swarmlet.model.pasted_file import FileView, TranslationView
+from swarmlet.model.people import ApiPortView
+from swarmlet.model.versions import VersionList
 from swarmlet.model.views import WorkloadList, WorkloadView
 from tests.fakes.api import FakeApi
 
@@ -52,7 +54,8 @@ def types_in(hint: object) -> set[type]:
 def test_the_public_requests_are_all_that_the_methods_take() -> None:
     public = {name: getattr(requests, name) for name in requests.__all__}
     known = public | {
-        kind.__name__: kind for kind in (WorkloadList, WorkloadView, TranslationView)
+        kind.__name__: kind
+        for kind in (WorkloadList, WorkloadView, TranslationView, FileView, VersionList, ApiPortView)
     }  # load late
     hints = (get_type_hints(method, localns=known) | {"return": None} for method in methods())
     assert {kind for taken in hints for hint in taken.values() for kind in types_in(hint)} == {
@@ -66,7 +69,10 @@ def test_each_route_has_a_method_which_sends_only_its_parameters() -> None:
         for method in methods()
     ]
     routes = {(route.method, re.sub(r"\{\w+\}", "x", route.path)): route for route in (*ROUTES, *BEFORE)}
-    assert {(method, path) for method, path, _ in sent} == routes.keys() - {("GET", "/v1/stream")}
+    assert {(method, path) for method, path, _ in sent} == routes.keys() - {
+        ("GET", "/v1/stream"),
+        ("GET", "/v1/workloads/x/shell"),
+    }
     assert [path for method, path, query in sent if query.keys() - routes[method, path].query] == []
 
 

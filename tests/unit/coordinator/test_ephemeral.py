@@ -199,7 +199,8 @@ async def test_a_node_with_volumes_stays_keeps_its_place_and_is_named(tmp_path: 
         await nodes.wait(7200)
         with pytest.raises(SwarmletError, match="SWL-106"):
             await nodes.join()
-        (note,) = ephemeral_notes((), await nodes.parts.store.read(queries.down_ephemeral_nodes), NOW_MS)
+        down = await nodes.parts.store.read(queries.down_ephemeral_nodes)
+        (note,) = map(str, ephemeral_notes((), down, NOW_MS))
         assert "nodes rm worker-000002 --leave-volumes" in note
 
         await nodes.parts.apply(RemoveNode, node_uid=keeper)
@@ -243,5 +244,5 @@ def test_a_coordinator_that_was_away_gives_each_node_its_whole_time(until: int, 
 )
 def test_the_status_warns_before_and_after_a_token_runs_out(day: int, uses: int, words: str) -> None:
     token = TokenRecord(JTI, b"", 0, "test", 8 * DAY_MS, 5, uses, None, (), remove_after_s=300)
-    notes = list(ephemeral_notes([token], (), day * DAY_MS))
+    notes = [*map(str, ephemeral_notes([token], (), day * DAY_MS))]
     assert [words in note and "--ephemeral" in note for note in notes] == ([True] if words else [])

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 import errno
 import os
 import re
 import socket
-import threading
-from collections.abc import Callable
 from functools import partial
 
 from swarmlet.cli.numbers import whole
@@ -17,7 +14,7 @@ from swarmlet.cli.output import replicas
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.transport import Joined
+from swarmlet.client.streams.forwarding import forward_all
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.address import Address
 from swarmlet.model.states import AssignmentState
@@ -26,7 +23,6 @@ from swarmlet.system import portable
 from swarmlet.system.port_holders import holder_of
 
 _PORTS = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})\Z")
-_PIECE = 64 * 1024
 #: Nodes to check for the workload that has a port of this machine.
 _MOST_NODES = 20
 
@@ -64,9 +60,7 @@ def port_forward(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         address = Address(*listener.getsockname()[:2])
         target = f"port {port}" if port else "the port"
         render.say(f"{address} leads to {target} of {item.name}; end it with Ctrl+C")
-        while True:
-            client, _ = listener.accept()
-            threading.Thread(target=_forward, args=(client, connect, render), daemon=True).start()
+        forward_all(listener, connect, render.say)
 
 
 def _ports(text: str | None) -> tuple[int | None, int | None]:
@@ -155,27 +149,3 @@ def _listener(address: str, port: int | None) -> socket.socket:
         detail = f"{address}:{port}: {os.strerror(failure.errno or 0).lower()}"
         raise usage_error(detail, "--address 127.0.0.1, and a port above 1023") from None
     return listener
-
-
-def _forward(client: socket.socket, connect: Callable[[], Joined], render: Renderer) -> None:
-    """Forward the bytes of one connection in both directions."""
-    with client:
-        try:
-            remote, buffered = connect()
-        except SwarmletError as failure:
-            render.say(str(failure))
-            return
-        with remote:
-            answers = threading.Thread(target=_copy, args=(remote, client, buffered), daemon=True)
-            answers.start()
-            _copy(client, remote)
-            answers.join()
-
-
-def _copy(source: socket.socket, sink: socket.socket, buffered: bytes = b"") -> None:
-    with contextlib.suppress(OSError):
-        sink.sendall(buffered)
-        while data := source.recv(_PIECE):
-            sink.sendall(data)
-    with contextlib.suppress(OSError):
-        sink.shutdown(socket.SHUT_WR)

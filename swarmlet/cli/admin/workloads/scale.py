@@ -20,6 +20,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.versions import RollbackRequest
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
@@ -114,11 +115,17 @@ def add_steer(parser: Parser, action: str) -> None:
     parser.add_argument("workload", help=_WORKLOAD)
     if action != UpdateAction.PAUSE:
         _add_waiting(parser)
+    if action == UpdateAction.REVERT:
+        parser.add_argument("--to", type=whole, metavar="N", help="a version of  update history")
     parser.set_defaults(run=partial(steer, UpdateAction(action)))
 
 
 def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Pause an update, go on with it, or go back to the version before."""
+    if action is UpdateAction.REVERT and args.to is not None:
+        return _follow(
+            api.workloads.roll_back(args.workload, RollbackRequest(version=args.to)), args, api, render
+        )
     item = api.workloads.steer_update(args.workload, SteerRequest(action=action))
     if action is UpdateAction.PAUSE:
         render.out(_status(item))

@@ -18,6 +18,7 @@ from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.coordinator.store.audit import AuditRecord
+from swarmlet.model.people import ApiPortRequest, ApiPortView
 from swarmlet.model.problems import ProblemList
 from swarmlet.model.requests import EventRequest, PairingRequest
 from swarmlet.model.uploads import KeyView
@@ -66,6 +67,11 @@ async def set_pairing(call: Call[PairingRequest]) -> ClusterView:
     return await cluster.set_pairing(call.context, on=call.body.on)
 
 
+async def set_api(call: Call[ApiPortRequest]) -> ApiPortView:
+    """``POST /v1/cluster/api``."""
+    return await cluster.set_api(call.context, call.body)
+
+
 async def rotate_key(call: Call[Nothing]) -> KeyView:
     """``POST /v1/cluster/key``."""
     return await cluster.rotate_key(call.context)
@@ -74,7 +80,7 @@ async def rotate_key(call: Call[Nothing]) -> KeyView:
 async def list_events(call: Call[None]) -> Listing[Happening]:
     """``GET /v1/events``."""
     limit, after = call.query.number("limit", 1, paging.MOST_RECORDS), call.query.number("after", 0, 2**62)
-    return await events.listing(call.context, limit, after)
+    return await events.listing(call.context, limit, after, with_work=call.query.flag("work"))
 
 
 async def broadcast(call: Call[EventRequest]) -> EventList:
@@ -85,5 +91,9 @@ async def broadcast(call: Call[EventRequest]) -> EventList:
 async def audit(call: Call[None]) -> Listing[AuditRecord]:
     """``GET /v1/audit``."""
     page, before = call.query.page(paging.RECORDS, paging.MOST_RECORDS), call.query.number("before", 1, 2**62)
+    if call.query.flag("people") or "about" in call.query:
+        from swarmlet.coordinator.control import changes  # noqa: PLC0415 - when somebody looks
+
+        return await changes.listing(call.context, page, call.query.get("about", ""))
     everything, verify = call.query.flag("all"), call.query.flag("verify", default=True)
     return await events.audit(call.context, page, before, everything=everything, verify=verify)

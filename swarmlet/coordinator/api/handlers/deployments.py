@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from functools import partial
 
 import msgspec
 
+from swarmlet.coordinator.api.handlers import namespaces
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.http.call import Call
 from swarmlet.model.deployment_view import DeploymentView
-from swarmlet.model.pasted_file import PastedFile, TranslationView
+from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
 from swarmlet.model.pulls import FetchLine
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.responses import View
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -30,7 +33,21 @@ async def translate(call: Call[PastedFile]) -> TranslationView:
     """``POST /v1/deployments/translation``."""
     from swarmlet.coordinator.control.deployments.translation import translation  # noqa: PLC0415 - loads yaml
 
-    return await translation(call.context, call.body)
+    return await translation(call.context, call.body, partial(namespaces.usable, call.context))
+
+
+async def file_of(call: Call[None]) -> FileView:
+    """``GET /v1/workloads/{ref}/file``."""
+    from swarmlet.coordinator.control.deployments import editing  # noqa: PLC0415 - as above
+
+    return await editing.file_of(call.context, call.ref)
+
+
+async def keep_file(call: Call[PastedFile]) -> View:
+    """``PUT /v1/workloads/{ref}/file``."""
+    from swarmlet.coordinator.control.deployments import editing  # noqa: PLC0415 - as above
+
+    return await editing.keep(call.context, call.ref, call.body)
 
 
 async def fetch_images(call: Call[DeployRequest]) -> AsyncGenerator[bytes, None]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.coordinator.store import objects
 from swarmlet.model.deployment_view import DeploymentView
@@ -12,12 +13,16 @@ from swarmlet.model.objects import ObjectList, ObjectsRequest
 
 async def stored(call: Call[Any]) -> ObjectList:
     """``GET /v1/namespaces/{name}/objects``: the objects that pods can use; with ``prune`` what it leaves."""
-    is_pruned = call.query.flag("prune")
-    if not await call.context.reader.read(objects.has_any, call.params["name"]):
+    return await usable(call.context, call.params["name"], prune=call.query.flag("prune"))
+
+
+async def usable(context: Context, namespace: str, *, prune: bool = False) -> ObjectList:
+    """Return the objects of a namespace that pods can use."""
+    if not await context.reader.read(objects.has_any, namespace):
         return ObjectList()
     from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
 
-    return await deploys.usable(call.context, call.params["name"], prune=is_pruned)
+    return await deploys.usable(context, namespace, prune=prune)
 
 
 async def deploy(call: Call[ObjectsRequest]) -> DeploymentView:

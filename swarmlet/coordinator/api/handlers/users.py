@@ -59,7 +59,7 @@ async def revoke(call: Call[Nothing]) -> UserList:
 async def authority(call: Call[None]) -> AsyncGenerator[bytes, None]:
     """``GET /v1/ca``."""
     reach = call.context.services.reach()
-    text = call.context.services.local_authority if reach is None else reach.certificate
+    text = call.context.services.local_authority() if reach is None else reach.certificate
 
     async def once() -> AsyncGenerator[bytes, None]:
         yield text.encode()

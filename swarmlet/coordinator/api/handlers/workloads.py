@@ -19,6 +19,7 @@ from swarmlet.coordinator.control.workloads import (
     streams,
     submissions,
     usages,
+    versions,
 )
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.call import Call, Nothing
@@ -36,6 +37,7 @@ from swarmlet.model.requests import (
 from swarmlet.model.states import FINISHED
 from swarmlet.model.uploads import InterpreterList
 from swarmlet.model.usage import UsageList
+from swarmlet.model.versions import RollbackRequest, VersionList
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -169,3 +171,13 @@ async def rebalance(call: Call[Nothing]) -> WorkloadView:
 async def list_interpreters(call: Call[SubmitRequest]) -> InterpreterList:
     """``POST /v1/interpreters``."""
     return await interpreters.listing(call.context, call.body)
+
+
+async def list_versions(call: Call[None]) -> VersionList:
+    """``GET /v1/workloads/{ref}/versions``."""
+    return await versions.listing(call.context, call.ref)
+
+
+async def roll_back(call: Call[RollbackRequest]) -> WorkloadView:
+    """``POST /v1/workloads/{ref}/rollback``."""
+    return await versions.roll_back(call.context, call.ref, call.body)

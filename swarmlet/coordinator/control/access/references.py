@@ -52,7 +52,7 @@ class Class(enum.Enum):
     #: The proxy that gets the visitors of all domains.
     PROXY = enum.auto()
     BACKUP = enum.auto()
-    #: A user, a token, a pairing, a problem, a coordinator or a transfer.
+    #: A user, a token, a pairing, a problem, a receiver, a coordinator or a transfer.
     CLUSTER = enum.auto()
 
 
@@ -144,12 +144,18 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "credentials/{id}": Class.CLUSTER,
     "pairings/{ref}": Class.CLUSTER,
     "problems/{id}": Class.CLUSTER,
+    "receivers/{name}": Class.CLUSTER,
     "tokens/{jti}": Class.CLUSTER,
     "users/{name}": Class.CLUSTER,
 }
 
 #: The parameters of queries that name something.
-QUERIES: Final[Mapping[str, Class]] = {"where": Class.NODE, "watch": Class.WORKLOAD, "by": Class.CLUSTER}
+QUERIES: Final[Mapping[str, Class]] = {
+    "about": Class.CLUSTER,
+    "where": Class.NODE,
+    "watch": Class.WORKLOAD,
+    "by": Class.CLUSTER,
+}
 
 
 def parameters_of(path: str) -> list[tuple[str, str]]:

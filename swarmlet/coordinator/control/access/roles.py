@@ -107,3 +107,10 @@ def is_less(current: Access | None, previous: Access) -> bool:
         or (previous.exec and not current.exec)
         or current.scope != previous.scope  # an open stream never changes to another part of the cluster
     )
+
+
+def name_of(actor: str) -> str:
+    """Return the name for people of an actor in the log; empty for an unknown one."""
+    kind, _, name = actor.partition(":")
+    fixed = {"uid:0": "root", "coordinator": "the cluster"}
+    return fixed.get(actor) or {"uid": f"the local user {name}", "node": "a device"}.get(kind, name)

@@ -13,14 +13,14 @@ from typing import Any, Final, cast
 from msgspec.structs import replace as changed
 
 from swarmlet.coordinator.control.access.roles import Access
-from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.context import Context, Services, no_notes
 from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_within
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.state.state_writer import StateWriter
-from swarmlet.coordinator.store import backup_records, queries
+from swarmlet.coordinator.store import backup_records, pasted_files, queries, revisions
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
@@ -62,7 +62,7 @@ class Sections:
             self._sections[scope] = section, _services(whole, section, scope)
         section, services = self._sections[scope]
         writer = _Guarded(whole.state_writer, section, scope)
-        return Context(services, access, _EmptyStore(whole.store), writer, key)
+        return Context(services, access, _EmptyStore(whole.store, section), writer, key)
 
     def _follow(self, _command: AnyCommand, result: Result) -> None:
         if result.people:
@@ -95,6 +95,9 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         program=_MISSING,
         collecting=None,
         group=None,
+        switch_api=None,
+        notes=no_notes,
+        outbox=_MISSING,
         troubles=tuple,
         hosts=tuple,
     )
@@ -162,18 +165,22 @@ _EMPTY: Final[dict[object, object]] = {
     queries.images: (),
     queries.past_nodes: (),
     queries.secret: None,
+    pasted_files.pasted: None,
+    revisions.of_workload: (),
 }
 
 
 class _EmptyStore:
     """The reader that has no image, no secret and no past node for users with a scope."""
 
-    def __init__(self, whole: Store) -> None:
-        self._whole = whole
+    def __init__(self, whole: Store, section: Section) -> None:
+        self._whole, self._section = whole, section
 
-    async def read(self, query: object, *_given: object, **_options: object) -> Any:
+    async def read(self, query: object, *given: object, **_options: object) -> Any:
         if query is backup_records.folders:  # for ``name_checks.py``
             return await self._whole.read(backup_records.folders)
+        if query is revisions.of_workload and (workload_id := str(given[0])) in self._section.workloads:
+            return await self._whole.read(revisions.of_workload, workload_id)
         return _EMPTY[query]
 
 

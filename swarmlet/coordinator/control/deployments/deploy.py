@@ -58,6 +58,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
 from swarmlet.coordinator.transfers.backups import folder_warnings
@@ -72,7 +73,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
 )
-from swarmlet.model.rollout import Rollout, sized
+from swarmlet.model.rollout import Phase, Rollout, sized
 from swarmlet.model.spec import CHECK_FAILED, Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
@@ -114,7 +115,7 @@ async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
         try:
             plan = await planned(context, request, found=found)
             found = plan.found
-            await enact(context, plan)
+            await enact(context, plan._replace(steer=(*plan.steer, *_accepted_reverts(plan))))
         except SwarmletError as refusal:
             # Another deployment may have taken a name or changed a workload at the same moment.
             if not (tries_left and (isinstance(refusal, LostRaceError) or refusal.code == Code.NAME_TAKEN)):
@@ -122,6 +123,15 @@ async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
             continue
         return await view_of(context, plan)
     raise AssertionError("the last try returns or raises")
+
+
+def _accepted_reverts(plan: Plan) -> Iterator[Steer]:
+    """Yield the end of each failed update whose workload is deployed as the version that came back."""
+    for change, _, row, _ in plan.diffs:
+        if change is not Change.UNCHANGED or row is None or not has_failed_update(row) or plan.found:
+            continue
+        if row.rollout.phase is Phase.SETTLED and row.version != row.rollout.failed:
+            yield steer_of(row, replace(row.rollout, failed=None, reason=""))
 
 
 async def planned(

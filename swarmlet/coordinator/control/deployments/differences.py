@@ -110,7 +110,7 @@ def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
 
 def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:
     """Return the change of a workload that belongs to the application."""
-    differs = tuple(_changed_fields(before, spec))
+    differs = tuple(changed_fields(before, spec))
     counts = ""
     if spec.mode is not Mode.DAEMON and row.wanted != spec.replicas:
         counts = f"replicas {row.wanted} to {spec.replicas}"
@@ -148,7 +148,7 @@ def _is_everywhere(spec: WorkloadSpec) -> bool:
     return spec.mode is Mode.DAEMON
 
 
-def _changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
+def changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
     """Yield a description of each changed field, except the number of replicas."""
     for name in WorkloadSpec.__struct_fields__:
         old, new = getattr(before, name), getattr(after, name)

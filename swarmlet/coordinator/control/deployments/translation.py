@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
 from typing import Any, Final, TypeVar
 
-from swarmlet.coordinator.control import folders, nodes, volumes
+from swarmlet import __version__
+from swarmlet.coordinator.control import folders, nodes, secrets, volumes
+from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads import status
 from swarmlet.manifests.pasted_file import translate
 from swarmlet.model.folder_list import FolderView
+from swarmlet.model.objects import ObjectList
 from swarmlet.model.pasted_file import PastedFile, TranslationView
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import NodeView, WorkloadView
@@ -27,18 +30,24 @@ _FACT_S: Final = 60.0
 _reader: Final = ThreadPoolExecutor(1, "translation")
 
 
-async def translation(context: Context, pasted: PastedFile) -> TranslationView:
+#: Returns the stored objects of Kubernetes that pods of a namespace can use.
+Objects = Callable[[str], Coroutine[Any, Any, ObjectList]]
+
+
+async def translation(context: Context, pasted: PastedFile, objects: Objects) -> TranslationView:
     """Return the request that a pasted file stands for, or its faults."""
     loop = asyncio.get_running_loop()
-    return await loop.run_in_executor(_reader, translate, pasted, _Facts(context, loop))
+    return await loop.run_in_executor(_reader, translate, pasted, _Facts(context, loop, objects))
 
 
 class _Facts:
     """Asks the operations of the event loop from another thread, when a fact is first needed."""
 
     can_build = False
+    version = __version__
 
-    def __init__(self, context: Context, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, context: Context, loop: asyncio.AbstractEventLoop, objects: Objects) -> None:
+        self._objects = objects
         self._context = context
         self._loop = loop
 
@@ -63,6 +72,20 @@ class _Facts:
     @cached_property
     def folders(self) -> Sequence[FolderView]:
         return self._ask(folders.listing(self._context)).items
+
+    @property
+    def running(self) -> Sequence[WorkloadView]:
+        return [item for item in self.workloads if item.state not in FINISHED]
+
+    @cached_property
+    def secrets(self) -> set[str]:
+        is_admin = self._context.role is Role.ADMIN
+        return {item.name for item in self._ask(secrets.listing(self._context)).items} if is_admin else set()
+
+    def objects(self, namespace: str, *, prune: bool) -> Sequence[dict[str, Any]]:  # noqa: ARG002 - never
+        if refusal := self._context.access.refusal(Role.OPERATOR):  # objects are of the whole cluster
+            raise refusal
+        return self._ask(self._objects(namespace)).items
 
     def _ask(self, operation: Coroutine[Any, Any, _T]) -> _T:
         return asyncio.run_coroutine_threadsafe(operation, self._loop).result(_FACT_S)

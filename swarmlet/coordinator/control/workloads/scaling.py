@@ -39,7 +39,7 @@ from swarmlet.model.rollout import Phase, Rollout, sized
 from swarmlet.model.spec import Mode, Overlap
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself
+from swarmlet.model.workload import ClosedEnv, WorkloadSpec, ends_by_itself
 
 
 async def _apply_decision(
@@ -70,7 +70,7 @@ async def _apply_decision(
     return show_workload(context, cluster.workloads[row.workload_id])
 
 
-def _changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
+def changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
     """Return the requested workload, if its replicas can be exchanged."""
     row = lookup.workload(context, ref)
     if row.stopping:
@@ -91,7 +91,7 @@ def _check_domains(context: Context, row: WorkloadRecord, spec: WorkloadSpec, re
 
 async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     """Set the number of replicas; those that stay are not touched."""
-    row = _changeable(context, ref, "scaled")
+    row = changeable(context, ref, "scaled")
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
         limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
         raise invalid_request(f"{row.spec.name} has {limit}", f"to end it:  stratoswarm stop {row.spec.name}")
@@ -109,18 +109,26 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
 
 async def restart(context: Context, ref: str, replicas: int | None = None) -> WorkloadView:
     """Exchange every replica for a new one of the same kind; ``replicas`` sets their number too."""
-    row = _changeable(context, ref, "restarted")
+    row = changeable(context, ref, "restarted")
+    env = context.services.cluster.version(row.workload_id).env
+    # A user with a scope gives a workload no secret, and takes none from it.
+    spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
+    return await exchange(
+        context, row, replace(spec, replicas=row.wanted if replicas is None else replicas), env
+    )
+
+
+async def exchange(
+    context: Context, row: WorkloadRecord, spec: WorkloadSpec, env: ClosedEnv | None, intent: str = ""
+) -> WorkloadView:
+    """Give a workload a stored specification as its next version, whatever its window says."""
     latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
             f"replicas of {row.spec.name} have version {next_version} already, and their volumes with them",
             f"stratoswarm update resume {row.spec.name}  exchanges the others now",
         )
-    env = context.services.cluster.version(row.workload_id).env
-    wanted = row.wanted if replicas is None else replicas
-    _check_domains(context, row, row.spec, wanted)
-    # A user with a scope gives a workload no secret, and takes none from it.
-    spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
+    _check_domains(context, row, spec, spec.replicas)
     application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
     dependents = (
         Asked(other.workload_id, replace(other.spec, replicas=other.wanted), other.env, at_once=True)
@@ -131,8 +139,9 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
             at_ms=context.services.clock.wall_ms(),
             actor=context.actor,
             key=context.key,
+            intent=intent,
             app=row.spec.app,
-            update=(Asked(row.workload_id, replace(spec, replicas=wanted), env, at_once=True), *dependents),
+            update=(Asked(row.workload_id, spec, env, at_once=True), *dependents),
         )
     )
     return show_workload(context, context.services.cluster.workloads[row.workload_id])
@@ -140,7 +149,7 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
 
 async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadView:
     """Pause, resume or revert an update."""
-    row = _changeable(context, ref, "updated")
+    row = changeable(context, ref, "updated")
     now_ms = context.services.clock.wall_ms()
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
@@ -191,7 +200,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     row = lookup.workload(context, ref)
     if ends_by_itself(row.spec):
         return await run_again(context, row)
-    row = _changeable(context, ref, "run out of turn")
+    row = changeable(context, ref, "run out of turn")
     schedule, cluster = row.spec.schedule, context.services.cluster
     if schedule is None:
         detail = f"{row.spec.name} has no schedule: it runs all the time"
@@ -216,7 +225,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
 
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
     """Move a replica to another node."""
-    row = _changeable(context, ref, "moved")
+    row = changeable(context, ref, "moved")
     cluster = context.services.cluster
     target = lookup.member_named(context, request.node)
     if row.spec.together:

@@ -95,7 +95,7 @@ async def retry(context: Context, ref: str) -> WorkloadView:
     name = shown_name(services.cluster, row.spec)
     if not ends_by_itself(row.spec) or row.spec.one_off:
         raise invalid_request(f"{name} is no batch, and has no tasks to retry", f"stratoswarm why {name}")
-    if obstacle := "was stopped" if row.stopping else await _lost_image(context, row.spec):
+    if obstacle := "was stopped" if row.stopping else await lost_image(context, row.spec):
         raise invalid_request(f"{name} {obstacle}, and cannot go on", "run or deploy it anew")
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
@@ -113,7 +113,7 @@ async def retry(context: Context, ref: str) -> WorkloadView:
     return show_workload(context, services.cluster.workloads[row.workload_id])
 
 
-async def _lost_image(context: Context, spec: WorkloadSpec) -> str:
+async def lost_image(context: Context, spec: WorkloadSpec) -> str:
     """Return the words for a pushed image of a workload that the cluster no longer has; else nothing."""
     pushed = pushed_images(spec)
     stored = {image.digest for image in await context.reader.read(queries.images)} if pushed else set()

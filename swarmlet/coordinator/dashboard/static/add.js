@@ -1,7 +1,7 @@
 // Adds a device: asks what it is, shows the one line to paste there, and waits until it has joined.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
-import { invites, useTopic } from "./wire.js";
-import { Command, Copy, Failure, OnlyHere, State, useChange, useCluster } from "./parts.js";
+import { ask, invites, useTopic } from "./wire.js";
+import { Command, Copy, Failure, OnlyHere, State, useCluster } from "./parts.js";
 
 const LIVES = [["1 hour", 3600], ["1 day", 86400], ["1 week", 604800]];
 // Which form suits which device, as `stratoswarm cluster create-join-token --output` names them.
@@ -11,28 +11,46 @@ const FORMS = [
 // These need a coordinator that hands out agents.
 const LINES = [["curl", "any Linux with curl: one line installs the agent"], ["wget", "any Linux with wget, such as Alpine"]];
 
+// The last token is shown again for so long, unless a device has joined: a visit need not make one more.
+const FRESH_MS = 10 * 60 * 1000;
+const TYPING_MS = 600;
+let last = null;
+
 export function Add() {
   const [chosen, setForm] = useState(null);
   const [life, setLife] = useState(3600);
   const [uses, setUses] = useState(1);
   const [containers, setContainers] = useState(true);
+  const [shell, setShell] = useState(true);
   const [made, setMade] = useState(null);
-  const [change, failure] = useChange();
+  const [failure, setFailure] = useState(null);
   const { endpoints = [], downloads } = useCluster() || {};
   const forms = downloads?.length ? [...LINES, ...FORMS] : FORMS;
   const [form] = forms.find(([name]) => name === chosen) || forms[0];
   const waiting = [...(useTopic("pairings").rows?.values() || [])].filter((one) => one.state === "pending").length;
-  const wish = { expires_s: life, max_uses: uses, allow: containers ? ["docker"] : [] };
-  const make = async (event) => {
-    event.preventDefault();
-    const answer = await change("POST", "/invitation", wish);
-    setMade(answer && { ...answer, wish: JSON.stringify(wish) });
-  };
+  const wish = { expires_s: life, max_uses: uses, allow: [containers && "docker", shell && "exec"].filter(Boolean) };
+  const wished = JSON.stringify(wish);
+  useEffect(() => {
+    if (!invites() || !(uses >= 1)) return undefined;
+    if (last?.wish === wished && Date.now() - last.at < FRESH_MS && !last.isUsed) { setMade(last); return undefined; }
+    let isHere = true;
+    const make = () => ask("POST", "/invitation", wish).then((answer) => {
+      last = { ...answer, wish: wished, at: Date.now() };
+      if (isHere) { setMade(last); setFailure(null); }
+    }, (why) => isHere && setFailure(why));
+    const id = setTimeout(make, made ? TYPING_MS : 0);
+    return () => { isHere = false; clearTimeout(id); };
+  }, [wished]);
   const command = ["stratoswarm cluster create-join-token --output", form, "--expires", `${life / 3600}h`, "--uses", uses,
-    containers ? "--allow docker" : ""].join(" ").trim();
+    wish.allow.length ? `--allow ${wish.allow}` : ""].join(" ").trim();
   return html`<h1>Add a device</h1>
     ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device asks to join" : `${waiting} devices ask to join`}</a></p>`}
-    <form class="panel steps" onSubmit=${make}>
+    <div class="columns"><div>
+      ${!invites() ? html`<h2>Make its line</h2><p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
+        <${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`
+    : made?.wish === wished ? html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`
+    : html`<h2>Paste this on the device</h2>${failure ? html`<${Failure} why=${failure} />` : html`<p class="quiet">One moment ...</p>`}`}</div>
+    <div><h2>Options</h2><form class="panel steps" onSubmit=${(event) => event.preventDefault()}>
       <fieldset><legend>What does the device have?</legend>
         ${forms.map(([name, title]) => html`<label><input type="radio" name="form" checked=${form === name}
           onChange=${() => setForm(name)} /> ${title}</label>`)}</fieldset>
@@ -44,12 +62,9 @@ export function Add() {
         ${LIVES.map(([title, seconds]) => html`<option value=${seconds}>${title}</option>`)}</select></label>
       <label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
         They may run containers</label>
-      ${invites() ? html`<button class="primary">Make the command</button>`
-    : html`<p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
-      <${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`}
-    </form>
-    <${Failure} why=${failure} />
-    ${made?.wish === JSON.stringify(wish) && html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`}
+      <label><input type="checkbox" checked=${shell} onChange=${(event) => setShell(event.target.checked)} />
+        They allow a shell inside their apps</label>
+    </form></div></div>
     <p class="quiet">No way to paste there? <a href="#/waiting">Let devices ask to join</a>, and compare a code.</p>`;
 }
 
@@ -58,10 +73,11 @@ function Invitation({ made, form, endpoints }) {
   const before = useRef(null);
   useEffect(() => { if (nodes && !before.current) before.current = new Set(nodes.keys()); }, [nodes]);
   const came = before.current ? [...(nodes?.values() || [])].filter((one) => !before.current.has(one.node_uid)) : [];
+  made.isUsed ||= came.length > 0;
   return html`<section><h2>Paste this on the device</h2>
       <${OnlyHere} addresses=${endpoints} />
       <${Text} text=${made.forms[form] ?? made.forms.docker} />
-      <p>Where swarmlet is installed already:</p><${Command} text="swarmlet join --token ${made.token}" />
+      <details><summary>Where swarmlet is installed already</summary><${Command} text="swarmlet join --token ${made.token}" /></details>
       <details><summary>As a QR code</summary><p class="quiet">Anybody who sees it can use it</p>
         <img class="code" src=${made.qr} alt="As a QR code" /></details>
       <p class="quiet">To revoke it: <${Command} text="stratoswarm cluster token revoke ${made.jti.slice(0, 12)}" /></p>
@@ -71,4 +87,10 @@ function Invitation({ made, form, endpoints }) {
         <a href="#/nodes/${one.node_uid}">${one.name}</a></li>`)}</ul></section>`;
 }
 
-const Text = ({ text }) => html`<div class="script"><${Copy} text=${text} of="Paste this on the device" /><pre tabindex="0">${text}</pre></div>`;
+/** One line stands whole; a script of many is folded. */
+function Text({ text }) {
+  const lines = text.split("\n").length;
+  const script = html`<pre tabindex="0" class=${lines > 1 ? "" : "one-line"}>${text}</pre>`;
+  return html`<div class="script">${lines > 1 ? html`<details><summary>A script of ${lines} lines</summary>${script}</details>` : script}
+    <${Copy} text=${text} of="Paste this on the device" kind="primary" /></div>`;
+}

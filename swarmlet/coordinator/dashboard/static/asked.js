@@ -39,7 +39,7 @@ export function asked(spec) {
   const said = Object.entries({ ...spec, ...spec.resources }).filter(([key, value]) => !LEFT_OUT.includes(key) && isSaid(value, USUAL[key]));
   return [
     ["Command", spec.command.length ? html`<${Command} text=${line(spec.command)} />` : ""],
-    ...said.map(([key, value]) => [called(key), told(key, value, USUAL[key])]),
+    ...said.map(([key, value]) => [called(key).replace(/^./, (first) => first.toUpperCase()), told(key, value, USUAL[key])]),
     ["Environment", Object.keys(spec.env).join(", ")],
     ["", html`<${Command} text="stratoswarm inspect ${spec.name}" />`],
   ];

@@ -1,15 +1,21 @@
-// Who decides for the cluster, and how many of them may fail.
+// Who decides for the cluster, how many of them may fail, and the updates of devices.
 import { html } from "./vendor/preact.js";
-import { ago, cell, Command, Failure, inOrder, Loading, State, Table, useAnswer, useClock, useMay } from "./parts.js";
+import { ago, cell, Command, Failure, inOrder, Loading, State, Table, Tabs, useAnswer, useClock, useMay } from "./parts.js";
+import { Updates } from "./updates.js";
 
-export function Coordinators() {
+export function Cluster({ path: [which] }) {
+  return html`<h1>Cluster</h1>
+    <${Tabs} page="coordinators" name="Cluster" current=${which} of=${[["", "Coordinators"], ["updates", "Updates of devices"]]} />
+    <${which === "updates" ? Updates : Coordinators} />`;
+}
+
+function Coordinators() {
   const [found, failure] = useAnswer("/v1/coordinators");
   const at = useClock(10000);
   const may = useMay();
-  if (!found) return failure ? html`<h1>Coordinators</h1><${Failure} why=${failure} />` : html`<${Loading} />`;
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   const list = [...found.items].sort((a, b) => inOrder(a.name, b.name));
-  return html`<h1>Coordinators</h1>
-    <${Failure} why=${failure} />
+  return html`<${Failure} why=${failure} />
     <p>${bears(found.bears, list.length)}</p>
     <${Table} name="Coordinators" columns=${["Name", "Status", "Changes it lacks", "Address", "Since"]}>
       ${list.map((one) => html`<tr key=${one.name + one.part}><th scope="row">${one.name}</th>

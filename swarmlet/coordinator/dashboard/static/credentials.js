@@ -8,7 +8,6 @@ const ADDRESSES = 15;
 const random = (length) => crypto.getRandomValues(new Uint8Array(length));
 const hash = async (data) => new Uint8Array(await crypto.subtle.digest("SHA-256", data));
 
-/** Returns bytes as JSON has them. */
 /** Returns bytes as base64, and the other way round. */
 export const packed = (data) => btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(""));
 export const unpacked = (text) => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
@@ -30,10 +29,13 @@ export async function newToken() {
   return { token: `${TOKEN}${id}_${plain(data)}`, digest: known };
 }
 
-/** Returns the digest of a new code, and what makes an invitation of it once the coordinator has said where it is. */
+/** Returns the digest of a new code, and what makes an invitation or an address of it once the coordinator has said where it is. */
 export async function newInvitation() {
   const { data, known } = await secret(16);
-  return { digest: known, text: (made) => invitation(made.endpoints.slice(0, ADDRESSES), unpacked(made.pin), data) };
+  return {
+    digest: known, link: (made) => `https://${made.endpoints[0]}/#i=${plain(data)}`,
+    text: (made) => invitation(made.endpoints.slice(0, ADDRESSES), unpacked(made.pin), data),
+  };
 }
 
 /** Returns what exchanges the code of an address for a token. */

@@ -1,60 +1,131 @@
-// Deploys a pasted Compose file, deploy file or `docker run`: checks it, shows what would change, and follows the replicas.
-import { html, useRef, useState } from "./vendor/preact.js";
+// Deploys a pasted Compose file, deploy file, manifest or `docker run`: checks it, shows what would change, and follows the replicas.
+import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, askLines, Refusal, useTopic } from "./wire.js";
-import { cell, Failure, Table, useAnswer } from "./parts.js";
+import { cell, Failure, Table, useAnswer, useMay } from "./parts.js";
 import { unpacked } from "./credentials.js";
 import { Problems } from "./problems.js";
 import { App } from "./work.js";
 
 const EXAMPLE = "services:\n  web:\n    image: nginx:1.27\n    ports: [\"8081:80\"]\n\nor\n\ndocker run -p 8081:80 nginx:1.27";
+const LARGEST = 1000000;
+const TEMPLATES = [
+  ["A web server", "nginx at a published port", `name: site
+services:
+  web:
+    image: nginx:1.27
+    ports: ["8081:80"]
+    restart: unless-stopped
+`],
+  ["A database with its page", "PostgreSQL with a volume, and Adminer", `name: data
+services:
+  db:
+    image: postgres:17
+    environment:
+      POSTGRES_PASSWORD: \${PASSWORD:?write PASSWORD=... below Variables}
+    volumes: ["data:/var/lib/postgresql/data"]
+    restart: unless-stopped
+  adminer:
+    image: adminer:5
+    ports: ["8082:8080"]
+    restart: unless-stopped
+volumes:
+  data:
+`],
+  ["A job for every night", "A command on a schedule", `workloads:
+  nightly:
+    command: [sh, -c, "date; df -h"]
+    schedule: "0 3 * * *"
+    timezone: ${Intl.DateTimeFormat().resolvedOptions().timeZone}
+`],
+  ["One on every device", "A command that each device keeps running", `workloads:
+  uptime:
+    command: [sh, -c, "while :; do cat /proc/loadavg; sleep 60; done"]
+    mode: daemon
+`],
+];
 const CHANGES = {
   create: "new", update: "changed", scale: "scaled", adjust: "changed, without a restart", replace: "started anew", unchanged: "unchanged",
   gone: "not in the file; it goes on", remove: "not in the file; it ends",
 };
-// Kept while one looks at other pages, and never stored: it may have passwords.
+// Kept while one looks at other pages, and never stored in the browser: it may have passwords.
 let draft = { text: "", variables: "", project: "" };
 
 const setSecret = (name, value, more) => ask("PUT", `/v1/secrets/${encodeURIComponent(name)}`, { value, update: false, ...more });
 
+/** Returns what a translation asks for: one application, or the namespaces of manifests with their objects. */
+const partsOf = ({ request, namespaces }) => (request ? [{ deployment: request }] : namespaces);
+
 /** Returns a request with the secrets that would change, for a dry run or a fetch of images. */
-async function asTrial({ request, secrets }) {
+async function asTrial(request, secrets) {
   const changed = [];
   for (const [name, value] of Object.entries(secrets)) if (!(await setSecret(name, value, { dry_run: true })).is_same) changed.push(name);
   return changed.length ? { ...request, new_secrets: changed } : request;
 }
 
+/** Returns the changes of all parts as one answer. Of a namespace it has only what the manifests name, or end. */
+async function eachPart(checked, act) {
+  const all = { items: [], warnings: [] };
+  for (const part of partsOf(checked)) {
+    const { app, items, warnings } = await act(part);
+    const ended = items.map((one) => (one.change === "gone" && part.stop?.includes(one.workload_id) ? { ...one, change: "remove" } : one));
+    all.items.push(...ended.filter((one) => !part.objects || one.change !== "gone"));
+    all.warnings.push(...warnings);
+    all.app = [all.app, app].filter(Boolean).join(", ");
+  }
+  return all;
+}
+
 /** Returns the translation of a file, with its changes or the cluster's refusal if it has no fault. */
-async function check(given, prune) {
-  const found = await ask("POST", "/v1/deployments/translation", { ...given, project: given.project.trim() || undefined });
-  if (!found.request) return found;
-  found.request.prune = prune;
-  try {
-    return { ...found, plan: await ask("POST", "/v1/deployments", { ...await asTrial(found), dry_run: true }) };
-  } catch (failure) { return { ...found, failure }; }
+async function check({ text, variables, project }, prune) {
+  const given = { text, variables, project: project.trim() || undefined };
+  const found = { ...await ask("POST", "/v1/deployments/translation", given), given };
+  if (found.faults.length) return found;
+  if (found.request) found.request.prune = prune;
+  const tryOut = async ({ deployment }) => ask("POST", "/v1/deployments", { ...await asTrial(deployment, found.secrets), dry_run: true });
+  try { return { ...found, plan: await eachPart(found, tryOut) }; } catch (failure) { return { ...found, failure }; }
+}
+
+/** Lets the devices fetch the images of a request; returns what the registries said. */
+async function fetchImages(request, secrets, warnings, tell) {
+  if (!request.workloads.some((one) => one.together || (one.pull && one.pull !== "never"))) return undefined;
+  let found;
+  for await (const line of askLines("/v1/deployments/images", await asTrial(request, secrets))) {
+    line.arriving?.forEach(({ node, image }) => tell(`${node} fetches ${image} ...`));
+    warnings.push(...(line.warnings || []));
+    found ||= line.found;
+  }
+  if (!found) throw new Refusal({ what: "The images did not arrive", unchanged: "Nothing was deployed" });
+  return found;
 }
 
 /** Deploys in the order of `stratoswarm deploy`: nothing changes before the devices have the images. */
-async function deploy(checked, tell) {
-  const { request, secrets, contents } = checked;
+async function deploy(checked, tell, mayKeep) {
+  const { secrets, contents } = checked;
   for (const [digest, data] of Object.entries(contents)) {
     const bytes = unpacked(data);
     await ask("PUT", `/v1/content/${digest}?offset=0&size=${bytes.length}`, bytes);
   }
   const warnings = [];
-  let found;
-  if (request.workloads.some((one) => one.together || (one.pull && one.pull !== "never"))) {
-    for await (const line of askLines("/v1/deployments/images", await asTrial(checked))) {
-      line.arriving?.forEach(({ node, image }) => tell(`${node} fetches ${image} ...`));
-      warnings.push(...(line.warnings || []));
-      found ||= line.found;
-    }
-    if (!found) throw new Refusal({ what: "The images did not arrive", unchanged: "Nothing was deployed" });
-  }
+  const images = new Map();
+  for (const { deployment } of partsOf(checked)) images.set(deployment, await fetchImages(deployment, secrets, warnings, tell));
   for (const [name, value] of Object.entries(secrets)) await setSecret(name, value);
-  return { ...await ask("POST", "/v1/deployments", { ...request, found }), warnings };
+  const done = await eachPart(checked, async (part) => {
+    const deployment = { ...part.deployment, found: images.get(part.deployment) };
+    const answer = await (part.objects ? ask("POST", `/v1/namespaces/${deployment.app}/objects`, { ...part, deployment })
+      : ask("POST", "/v1/deployments", deployment));
+    const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
+    for (const { workload_id: id } of mayKeep ? own : []) {
+      await ask("PUT", `/v1/workloads/${id}/file`, { ...checked.given, text: checked.compose || checked.given.text })
+        .catch((why) => warnings.push(`The text is not kept for Edit: ${why.what}`));
+    }
+    return answer;
+  });
+  draft = { ...draft, of: null }; // the next Edit asks for the text again
+  return { ...done, warnings };
 }
 
-export function Deploy() {
+export function Deploy({ query }) {
+  const mayKeep = useMay()("operator", true);
   const [given, setGiven] = useState(draft);
   const [seen, setSeen] = useState({});
   const form = useRef(null);
@@ -72,27 +143,44 @@ export function Deploy() {
     if (checked.compose && draft === before) setGiven(draft = { ...draft, text: checked.compose });
     return { checked };
   });
+  useEffect(() => {
+    if (!query.edit || query.edit === draft.of) return;
+    work("Loading ...", async () => {
+      const { text, variables, project, kept_by: by } = await ask("GET", `/v1/workloads/${encodeURIComponent(query.edit)}/file`);
+      setGiven(draft = { text, variables, project, of: query.edit });
+      return { checked: await check(draft, false), note: by && `This is what ${by} pasted last.` };
+    });
+  }, [query.edit]);
+  const read = (files) => [...files].forEach(async (file) => {
+    if (file.size > LARGEST) setSeen({ failure: { what: `${file.name} is larger than 1 MB` } });
+    else edit({ [/\.env$/.test(file.name) ? "variables" : "text"]: await file.text() });
+  });
+  const drop = (event) => { if (event.dataTransfer.files.length) { event.preventDefault(); read(event.dataTransfer.files); } };
   const field = (name) => ({
     name, value: given[name], readOnly: seen.busy?.startsWith("Check") === false, spellcheck: false, autocapitalize: "none",
     autocomplete: "off", onInput: (event) => edit({ [name]: event.target.value }),
   });
   const { checked, done } = seen;
   return html`<div class="columns">
-    <form class="panel steps whole-width" ref=${form} onSubmit=${(event) => { event.preventDefault(); checkIt(false); }}>
-      <label>A Compose file, a deploy file or docker run <textarea ...${field("text")} required rows="16" wrap="off" placeholder=${EXAMPLE} /></label>
+    <form class="panel steps whole-width" ref=${form} onSubmit=${(event) => { event.preventDefault(); checkIt(false); }}
+      onDragOver=${(event) => event.dataTransfer.types.includes("Files") && event.preventDefault()} onDrop=${drop}>
+      <label>A Compose file, manifests, a deploy file or docker run <textarea ...${field("text")} required rows="20" wrap="off" placeholder=${EXAMPLE} /></label>
       <label>Name of the app <input ...${field("project")} placeholder="unless the file has one" /></label>
-      <details><summary>Variables</summary><label>As in .env <textarea ...${field("variables")} rows="4" placeholder="NAME=VALUE" /></label></details>
+      <details open=${Boolean(given.variables) || undefined}><summary>Variables</summary><label>As in .env <textarea ...${field("variables")} rows="4" placeholder="NAME=VALUE" /></label></details>
       <button class=${checked?.plan || done ? "" : "primary"}>Check</button></form>
     <div class="results" aria-live="polite">
       ${seen.busy && html`<p>${seen.busy}</p>`}
-      ${Object.keys(seen).length === 0 && html`<p class="quiet">Check shows what would change, and where. Nothing runs before you deploy.</p>`}
+      ${seen.note && html`<p class="quiet">${seen.note}</p>`}
+      ${Object.keys(seen).length === 0 && html`<p class="quiet">Check shows what would change, and where. Nothing runs before you deploy.</p>
+        ${!given.text && html`<h2>Or begin with</h2><ul class="cards first-steps">${TEMPLATES.map(([title, about, text]) => html`<li>
+          <button type="button" class="card" onClick=${() => edit({ text })}><strong>${title}</strong><span class="quiet">${about}</span></button></li>`)}</ul>`}`}
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
       ${checked?.plan && html`<div class="tools">
-        <button class="primary" onClick=${() => work("Deploying ...", async (tell) => ({ done: await deploy(checked, tell) }))}>Deploy</button>
-        ${checked.plan.items.some(({ change }) => ["gone", "remove"].includes(change)) && html`<label><input type="checkbox"
+        <button class="primary" onClick=${() => work("Deploying ...", async (tell) => ({ done: await deploy(checked, tell, mayKeep) }))}>Deploy</button>
+        ${checked.request && checked.plan.items.some(({ change }) => ["gone", "remove"].includes(change)) && html`<label><input type="checkbox"
           checked=${checked.request.prune} onChange=${(event) => checkIt(event.target.checked)} /> End what is not in the file</label>`}</div>`}
       ${done && html`<${Rollout} of=${done} /><${Warnings} list=${done.warnings} />`}
     </div></div>`;

@@ -1,12 +1,17 @@
 // Every device of the first page: as cards, as the cells of a map, or as a table.
-import { Component, html, useState } from "./vendor/preact.js";
+import { Component, html, useEffect, useState } from "./vendor/preact.js";
+import { ask, now } from "./wire.js";
 import { Bar, cell, degrees, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
+import { useTicks } from "./each.js";
 import { Find, found, setQuery } from "./search.js";
 import { Selection } from "./selection.js";
 
 /** So many devices have room for a card each; more are cells of a map. */
 export const MOST_CARDS = 60;
+// So many cards ask for their last hour.
+const MOST_LINES = 24;
 const SHOWN_LINES = 100;
+const HOUR_MS = 3600000;
 const GROUPS = { class: (node) => node.node_class, state: (node) => stateName(mood(node)), version: (node) => node.version };
 
 export function Devices({ nodes: rows, work, problems, query }) {
@@ -16,12 +21,8 @@ export function Devices({ nodes: rows, work, problems, query }) {
   const by = query.by ?? (isMap ? "class" : "");
   const labels = [...new Set(nodes.flatMap((node) => Object.keys(node.labels)))].sort();
   const shown = query.find ? found(nodes, query.find, describer(work, problems)) : nodes;
-  const [ticked, setTicked] = useState(new Set());
-  const tick = query.table && may("operator", true) && ((some, isOn) => setTicked((before) => {
-    const after = new Set(before);
-    some.forEach((node) => (isOn ? after.add(node.node_uid) : after.delete(node.node_uid)));
-    return after;
-  }));
+  const [ticked, setTicks] = useTicks();
+  const tick = query.table && may("operator", true) && ((some, isOn) => setTicks(some.map((node) => node.node_uid), isOn));
   const chosen = tick ? shown.filter((node) => ticked.has(node.node_uid)) : []; // what a search hides is left alone
   const groups = new Map();
   for (const node of shown) {
@@ -45,7 +46,8 @@ export function Devices({ nodes: rows, work, problems, query }) {
     <div class=${isMap && !query.table ? "groups" : ""}>
       ${[...groups].sort(([a], [b]) => inOrder(a, b)).map(([name, some]) => html`<div key=${name}>
         ${by && html`<h3>${name} <span class="quiet">${some.length}</span></h3>`}
-        <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} ticked=${ticked} tick=${tick} /></div>`)}</div>
+        <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} ticked=${ticked} tick=${tick}
+          hasLines=${nodes.length <= MOST_LINES} /></div>`)}</div>
   </section>`;
 }
 
@@ -69,8 +71,8 @@ function group(node, by) {
   return Object.hasOwn(node.labels, name) ? node.labels[name] : `without ${name}`;
 }
 
-function Cards({ nodes }) {
-  return html`<ul class="cards">${nodes.map((node) => html`<${Card} key=${node.node_uid} node=${node} />`)}</ul>`;
+function Cards({ nodes, hasLines }) {
+  return html`<ul class="cards">${nodes.map((node) => html`<${Card} key=${node.node_uid} node=${node} hasLine=${hasLines} />`)}</ul>`;
 }
 
 function facts(node) {
@@ -78,17 +80,35 @@ function facts(node) {
   return [node.node_class.toLowerCase(), node.temperature_c !== null && degrees(node.temperature_c), node.workloads > 0 && `${node.workloads} at work`];
 }
 
+/** The processor's last hour as a thin line: asked for once, and continued with what the card is told. */
+function LoadLine({ uid, permille }) {
+  const [points, setPoints] = useState([]);
+  useEffect(() => {
+    const take = ({ from_ms: from, step_ms: step, cpu_permille: values }) => setPoints(values.map((value, at) => [from + at * step, value]));
+    ask("GET", `/v1/nodes/${uid}/history`).then(take, () => {});
+  }, []);
+  const at = now();
+  if (!points.length || at - points.at(-1)[0] > 10000) points.push([at, permille]);
+  while (at - points[0][0] > HOUR_MS) points.shift();
+  const first = points.find(([, value]) => value !== null)?.[0] ?? at;
+  const span = Math.max(at - first, HOUR_MS / 12);
+  const path = points.map(([ms, value], n) => (value === null ? ""
+    : `${(points[n - 1]?.[1] ?? null) === null ? "M" : "L"}${(1000 * (ms - at) / span).toFixed(1)} ${-value}`)).join("");
+  return html`<svg class="load" viewBox="-1000 -1050 1000 1100" preserveAspectRatio="none" aria-hidden="true"><path d=${path} /></svg>`;
+}
+
 class Card extends Component {
   shouldComponentUpdate(next) { return next.node !== this.props.node; }
 
-  render({ node }) {
+  render({ node, hasLine }) {
     const [tone, symbol] = look(mood(node));
     const isThere = node.state !== "down"; // what it measured last is no news
     const cpu = isThere ? node.cpu_permille : null;
     const memory = isThere && node.memory_total ? 1000 * node.memory_used / node.memory_total : null;
     return html`<li><a class="card" href="#/nodes/${node.node_uid}">
       <strong><span class=${tone} title=${stateName(mood(node))}>${symbol}</span> ${node.name}</strong>
-      <span class="quiet">Processor ${percent(cpu)}<${Bar} permille=${cpu} /></span>
+      <span class="quiet">Processor ${percent(cpu)}
+        ${hasLine ? html`<${LoadLine} uid=${node.node_uid} permille=${cpu} />` : html`<${Bar} permille=${cpu} />`}</span>
       <span class="quiet">Memory ${percent(memory)}<${Bar} permille=${memory} warns /></span>
       <span class="quiet">${facts(node).filter(Boolean).join(" · ")}</span>
     </a></li>`;
@@ -133,11 +153,11 @@ class Line extends Component {
   }
 
   render({ node, isTicked, tick }) {
-    const now = node.state === "down" ? {} : node; // what it measured last is no news
+    const last = node.state === "down" ? {} : node; // what it measured last is no news
     return html`<tr><th scope="row">${tick && html`<input type="checkbox" aria-label="Tick ${node.name}" checked=${isTicked}
       onChange=${(event) => tick([node], event.target.checked)} /> `}<a href="#/nodes/${node.node_uid}">${node.name}</a></th>
-      ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("Processor", percent(now.cpu_permille))}
-      ${cell("Memory", `${size(now.memory_used)} / ${size(node.memory_total)}`)}${cell("Temperature", degrees(now.temperature_c))}
-      ${cell("Free disk", size(now.disk_free))}${cell("Work", node.workloads)}${cell("Version", versionOf(node))}</tr>`;
+      ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("Processor", percent(last.cpu_permille))}
+      ${cell("Memory", `${size(last.memory_used)} / ${size(node.memory_total)}`)}${cell("Temperature", degrees(last.temperature_c))}
+      ${cell("Free disk", size(last.disk_free))}${cell("Work", node.workloads)}${cell("Version", versionOf(node))}</tr>`;
   }
 }

@@ -1,51 +1,82 @@
-// What happened to nodes, newest first, and who changed what.
+// What happened to devices and apps, newest first; who changed what; and who is told of problems.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
-import { ago, cell, Failure, Loading, stateName, Table, Tabs, useClock } from "./parts.js";
+import { Failure, lazy, Loading, Moment, stateName, Tabs, useAnswer, useMay, useSome } from "./parts.js";
 import { Find, found } from "./search.js";
 
 const PAGE = 100;
-// Records of the audit log whose names do not explain themselves.
-const ACTIONS = { "readmit-node": "changed what a device may be given" };
+const RECENT = 8;
+// What an event says of its subject, where its word does not do, and how it looks.
+const WORDS = {
+  joined: ["joined", "calm"], ready: ["is ready", "good"], suspect: ["does not answer", "warn"], down: ["is down", "bad"],
+  deployed: ["is deployed", "busy"], updated: ["is up to date", "good"], "update-failed": ["could not be updated", "bad"],
+  restarted: ["starts again", "warn"], failed: ["has failed", "bad"], stopped: ["was stopped", "calm"],
+};
+// Devices tell each other of a new one, as the coordinator has done.
+const isNews = (one) => one.source !== "gossip" || one.what !== "joined";
+const Notifications = lazy(() => import("./notifications.js"), "Notifications");
 
 export function Events({ path: [which], query }) {
+  const isAdmin = useMay()("admin");
+  const Page = which === "changes" ? Changes : which === "notifications" ? Notifications : Happened;
   return html`<h1>Events</h1>
-    <${Tabs} page="events" name="Events" current=${which} of=${[["", "What happened"], ["changes", "Who changed what"]]} />
-    ${which === "changes" ? html`<${Changes} />` : html`<${Happened} query=${query} />`}`;
+    <${Tabs} page="events" name="Events" current=${which}
+      of=${[["", "What happened"], ["changes", "Who changed what"], ...(isAdmin ? [["notifications", "Notifications"]] : [])]} />
+    <${Page} query=${query} />`;
 }
+
+function Event({ of: one }) {
+  const [words, tone] = (one.source !== "gossip" && WORDS[one.what]) || [stateName(one.what), "calm"];
+  const subject = one.workload ? html`<a href="#/workloads/${one.workload_id}">${one.workload}</a>`
+    : one.node && html`<a href="#/nodes/${encodeURIComponent(one.node)}">${one.node}</a>`;
+  return html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${subject}${one.source === "gossip" && one.node ? ", as other devices see it: " : " "}
+    <span class=${tone}>${words}</span>${one.workload && one.node && ` on ${one.node}`}${one.detail && html`<span class="quiet"> · ${one.detail}</span>`}</p></li>`;
+}
+
+const Change = ({ of: one }) => html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${one.sentence ?? `${one.actor}: ${one.action} ${one.called || one.subject}`}
+  ${!one.sentence && html` <span class="quiet">${one.detail}</span>`}</p></li>`;
 
 function Happened({ query }) {
   const { rows, failure } = useTopic("events");
-  const at = useClock(5000);
   if (failure) return html`<${Failure} why=${failure} />`;
   if (!rows) return html`<${Loading} />`;
-  const describe = (one) => `${one.node} ${one.what} ${stateName(one.what)} ${one.detail}`;
-  const shown = found([...rows.values()], query.find, describe).sort((a, b) => b.sequence - a.sequence);
+  const describe = (one) => `${one.node} ${one.workload || ""} ${one.what} ${WORDS[one.what]?.[0] || ""} ${one.detail}`;
+  const shown = found([...rows.values()].filter(isNews), query.find, describe).sort((a, b) => b.sequence - a.sequence);
   return html`<div class="tools filters"><${Find} value=${query.find} example="pi down" /></div>
-    ${shown.length === 0 ? html`<p class="quiet">Nothing</p>` : html`
-    <${Table} name="What happened" columns=${["Ago", "Device", "Event", "Detail"]}>
-      ${shown.map((one) => html`<tr key=${one.sequence}>${cell("Ago", moment(one.at_ms, at))}
-        ${cell("Device", one.node)}${cell("Event", stateName(one.what))}${cell("Detail", one.detail, "text")}</tr>`)}<//>`}`;
+    ${shown.length === 0 ? html`<p class="quiet">${rows.size ? "No event has all of these words" : "Nothing has happened since the coordinator started"}</p>`
+    : html`<ul class="rows" aria-label="What happened">${shown.map((one) => html`<${Event} key=${one.sequence} of=${one} />`)}</ul>`}`;
 }
 
-const moment = (ms, at) => html`<time title=${new Date(ms).toLocaleString()}>${ago(ms, at)}</time>`;
+function Changes() {
+  const [isWhole, setWhole] = useState(false);
+  return html`<p><label><input type="checkbox" checked=${isWhole} onChange=${() => setWhole(!isWhole)} />
+      Also what the cluster did by itself</label></p>
+    <${AuditLog} key=${isWhole} query=${isWhole ? "verify=false" : "people=true"} />`;
+}
 
 /** The audit log, page by page. */
-function Changes() {
+function AuditLog({ query }) {
   const [seen, setSeen] = useState({ items: [], next: "" });
   const [failure, setFailure] = useState(null);
   const more = async () => {
     try {
-      const page = await ask("GET", `/v1/audit?verify=false&limit=${PAGE}${seen.next && `&after=${seen.next}`}`);
+      const page = await ask("GET", `/v1/audit?${query}&limit=${PAGE}${seen.next && `&after=${seen.next}`}`);
       setSeen({ items: [...seen.items, ...page.items], next: page.next });
     } catch (why) { setFailure(why); }
   };
   useEffect(() => { more(); }, []);
-  const at = useClock(30000);
   return html`<${Failure} why=${failure} />
-    <${Table} name="Who changed what" columns=${["Ago", "Who", "Change", "Of what", "Detail"]}>
-      ${seen.items.map((one) => html`<tr key=${one.sequence}>${cell("Ago", moment(one.at_ms, at))}${cell("Who", one.actor)}
-        ${cell("Change", ACTIONS[one.action] || one.action)}
-        ${cell("Of what", one.called || one.subject, "text")}${cell("Detail", one.detail, "text")}</tr>`)}<//>
+    ${seen.items.length > 0 && html`<ul class="rows" aria-label="Who changed what">
+      ${seen.items.map((one) => html`<${Change} key=${one.sequence} of=${one} />`)}</ul>`}
     ${seen.next && html`<p><button type="button" onClick=${more}>Older ones</button></p>`}`;
+}
+
+/** What happened to one device or workload, and who changed it. */
+export function History({ id }) {
+  const events = [...(useTopic("events", id).rows?.values() || [])].filter((one) => isNews(one) && !["deployed", "stopped"].includes(one.what));
+  const [changes, , again] = useAnswer(`/v1/audit?about=${id}&limit=${PAGE / 4}`);
+  useEffect(() => { if (changes) again(); }, [events.length]);
+  const [shown, more] = useSome([...events, ...(changes?.items || [])].sort((a, b) => b.at_ms - a.at_ms), RECENT);
+  return shown.length > 0 && html`<h2>What happened</h2><ul class="rows" aria-label="What happened">
+    ${shown.map((one) => html`<${one.actor ? Change : Event} key=${one.sequence} of=${one} />`)}</ul>${more}`;
 }

@@ -1,18 +1,8 @@
 // One graph of values over time, with its last, lowest and highest value in words.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
+import { load } from "./library.js";
 
 const HEIGHT = 130;
-let loading = null;
-
-/** Loads what draws graphs, once, and only where there is one. */
-function library() {
-  loading ||= new Promise((done, failed) => {
-    const script = document.createElement("script");
-    Object.assign(script, { src: "vendor/uplot.js", onload: () => done(window.uPlot), onerror: () => { loading = null; failed(); } });
-    document.head.append(script);
-  });
-  return loading;
-}
 
 /** Writes times as the reader's language does: hours within a day, dates over a week. */
 function times(_, ticks) {
@@ -44,7 +34,7 @@ export function Graph({ title, from, step, values, format, least }) {
       setPlot(made);
       window.addEventListener("resize", resize);
     };
-    library().then(draw, () => {}); // the values stand above it in words
+    Promise.all(["uplot.js", "uplot.css"].map(load)).then(() => draw(window.uPlot), () => {}); // the values stand above it in words
     return () => { isHere = false; window.removeEventListener("resize", resize); made?.destroy(); };
   }, []);
   useEffect(() => { plot?.setData(data); }, [plot, from, values]);

@@ -1,6 +1,6 @@
 // The output of all replicas together, as it comes.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
-import { Refusal, watch } from "./wire.js";
+import { askText, Refusal, watch } from "./wire.js";
 import { Failure } from "./parts.js";
 
 const KEPT = 5000; // lines that the page remembers
@@ -79,7 +79,7 @@ export function Logs({ id, name, replicas, devices }) {
   useLayoutEffect(() => { if (isAtEnd.current) place.current.scrollTop = place.current.scrollHeight; }, [lines, held, asked]);
   const scrolled = ({ currentTarget: box }) => { isAtEnd.current = box.scrollHeight - box.scrollTop - box.clientHeight < NEAR_END_PX; };
   return html`<form class="tools" onSubmit=${(event) => event.preventDefault()}>
-      <label>Find <input type="search" value=${asked} onInput=${(event) => setAsked(event.target.value)} /></label>
+      <input type="search" class="find" aria-label="Find" placeholder="Find" value=${asked} onInput=${(event) => setAsked(event.target.value)} />
       ${replicas > 1 && html`<label>Replica <input type="number" min="0" placeholder="all" value=${which}
         onChange=${(event) => setWhich(event.target.value)} /></label>`}
       <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}>Pause</button>
@@ -89,6 +89,17 @@ export function Logs({ id, name, replicas, devices }) {
       ${shown.length === 0 && html`<p class="quiet">${wanted ? "No line says that" : "Nothing was written yet"}</p>`}
       ${shown.map((line) => html`<${Line} key=${line.key} line=${line} device=${devices && devices.get(line.from)} />`)}
     </div>`;
+}
+
+/** The last lines of the version that failed, as `logs --previous` has them. */
+export function FailedOutput({ id, version }) {
+  const [{ text, failure }, setSeen] = useState({});
+  useEffect(() => {
+    askText(`/v1/workloads/${id}/logs?previous=true&tail=100`).then((all) => setSeen({ text: all.replace(CODES, "") }), (why) => setSeen({ failure: why }));
+  }, []);
+  return html`<h2>What version ${version} wrote</h2>
+    <div class="logs" tabindex="0" role="region" aria-label="What version ${version} wrote">
+      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "One moment ..." : "Nothing")}</p>`}</div>`;
 }
 
 /** A line never changes: a thousand others may come, and it is not drawn again. */

@@ -1,37 +1,26 @@
 // Begins the session, and shows the page that the address names.
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./vendor/preact.js";
 import { ask, begin, connect, hasCode, hasRows, isRelayed, keepUser, lastUser, refusal, useLink } from "./wire.js";
-import { Command, Failure, Loading, Me, useCluster, useMay } from "./parts.js";
+import { Command, Failure, grantOf, lazy, Loading, Me, useCluster, useMay } from "./parts.js";
 import { routeOf } from "./search.js";
-import { line } from "./shell.js";
 import { Fleet } from "./fleet.js";
 import { Node } from "./node.js";
 import { Workloads } from "./workloads.js";
 import { Workload } from "./workload.js";
 import { Events } from "./events.js";
-import { Add } from "./add.js";
-import { Waiting } from "./waiting.js";
-import { People } from "./people.js";
-import { Coordinators } from "./coordinators.js";
-
-/** Returns a page that is loaded when it is opened: the first view stays small. */
-const lazy = (load, name) => (route) => {
-  const [{ module, failure }, setLoaded] = useState({});
-  useEffect(() => { load().then((found) => setLoaded({ module: found }), (why) => setLoaded({ failure: why })); }, []);
-  if (failure) return html`<h1>StratoSwarm</h1><${Failure} why=${{ what: "This page did not arrive. Load it again." }} />`;
-  return module ? html`<${module[name]} ...${route} />` : html`<${Loading} />`;
-};
 
 /** Pages by the first word of the address behind `#/`; they get the rest of it as `path`, and its options as `query`. */
 const PAGES = {
   "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Fleet} ...${route} />`,
   workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: lazy(() => import("./run.js"), "Run"),
-  events: Events, add: Add, waiting: Waiting,
-  storage: lazy(() => import("./storage.js"), "Storage"), people: People, coordinators: Coordinators,
+  shell: lazy(() => import("./terminal.js"), "Shell"), events: Events,
+  add: lazy(() => import("./add.js"), "Add"), waiting: lazy(() => import("./waiting.js"), "Waiting"),
+  storage: lazy(() => import("./storage.js"), "Storage"), people: lazy(() => import("./people.js"), "People"),
+  coordinators: lazy(() => import("./coordinators.js"), "Cluster"),
 };
 const MENU = [
   ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "People"],
-  ["coordinators", "Coordinators"],
+  ["coordinators", "Cluster"],
 ];
 // So many entries of the menu have room on a phone.
 const ON_PHONE = 3;
@@ -41,11 +30,11 @@ const BANNERS = {
   refused: "The page is here, and its news do not get through. A proxy has to pass on a WebSocket, or each answer piece by piece.",
 };
 // The role that a page is of no use without; any other is for everybody.
-const NEEDS = { run: "operator", add: "admin", people: "admin" };
+const NEEDS = { run: "operator", shell: "operator", add: "admin", people: "admin" };
 // What people are refused who may use the nodes with one label.
 const WHOLE = ["events", "storage", "coordinators"];
 // The entry of the menu that a page without one belongs to.
-const PARENTS = { nodes: "", run: "workloads", waiting: "add" };
+const PARENTS = { nodes: "", run: "workloads", shell: "workloads", waiting: "add" };
 
 function useRoute() {
   const [route, setRoute] = useState(() => routeOf(location.hash));
@@ -83,10 +72,7 @@ function useMe(link) {
 /** Stands in place of a page that would be refused. */
 const Closed = ({ me, needs }) => html`<h1>This page needs the role ${needs}</h1>
   <p>You are ${me.name} and have the role ${me.role}. An administrator can change that:${" "}
-    <${Command} text=${line(["stratoswarm", "users", "grant", me.name, needs, ...kept(me, needs)])} /></p>`;
-
-/** Returns the options with which somebody who gets a role keeps the rest; an administrator is one of the whole cluster. */
-const kept = ({ exec, scope }, role) => [exec && ["--exec"], scope && ["--on", role === "admin" ? "all" : scope]].filter(Boolean).flat();
+    <${Command} text=${grantOf(me, needs)} /></p>`;
 
 /** Shows a page to whoever may use it. */
 function Guarded({ me, needs, ...rest }) {

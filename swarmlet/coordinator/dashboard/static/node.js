@@ -5,9 +5,10 @@ import {
   Advice, ago, Command, degrees, duration, Facts, Failure, Loading, mood, percent, size, State, Sure, useAnswer, useChange, useClock, useMay,
   versionOf,
 } from "./parts.js";
+import { History } from "./events.js";
 import { Graph } from "./graph.js";
 import { Selection } from "./selection.js";
-import { WorkState } from "./work.js";
+import { App } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
 const GRAPHS = [
@@ -38,9 +39,9 @@ export function Node({ path: [ref] }) {
     ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} />`}
     <${Measured} key=${node.node_uid} uid=${node.node_uid} />
     <h2>Runs here</h2>
-    ${work.length ? html`<ul class="plain">${work.map((one) => html`<li key=${one.workload_id}>
-      <${WorkState} of=${one} /> <a href="#/workloads/${one.workload_id}">${one.name}</a></li>`)}</ul>`
+    ${work.length ? html`<ul class="rows">${work.map((one) => html`<li key=${one.workload_id}><${App} of=${one} isWhole /></li>`)}</ul>`
     : html`<p class="quiet">Nothing</p>`}
+    ${may("viewer", true) && html`<${History} key=${node.node_uid} id=${node.node_uid} />`}
     <h2>What it is</h2>
     <${Facts} of=${[
     ["Class", html`${node.node_class} <span class="quiet">${node.class_reason}</span>`],
@@ -52,8 +53,8 @@ export function Node({ path: [ref] }) {
     ["Allowed", node.capabilities.join(", ")],
     ["What the kernel enforces", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
   ]} />
-    ${may("operator", true) && html`<${Selection} nodes=${[node]} />`}
-    ${may("viewer", true) && html`<p><${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
+    ${may("operator", true) && html`<h2>Set or remove labels</h2><${Selection} nodes=${[node]} />`}
+    ${may("viewer", true) && html`<p class="quiet">What its agent has logged: <${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
 }
 
 /** Changes are made by the commands' own routes; what is refused is told in the coordinator's words. */
@@ -88,6 +89,5 @@ function Measured({ uid }) {
     ${history && html`<div class="graphs">${known.map(([name, title, format, least]) => html`<${Graph} key=${name} title=${title}
         from=${history.from_ms + first * history.step_ms} step=${history.step_ms} values=${history[name].slice(first)}
         format=${format} least=${least} />`)}</div>
-      ${known.length === 0 && html`<p>Nothing yet: it takes ${duration(history.step_ms / 1000)} for one value.</p>`}
-      <p class="quiet">Kept in the coordinator's memory since ${new Date(history.begun_ms).toLocaleString()}</p>`}`;
+      ${known.length === 0 && html`<p>Nothing yet: it takes ${duration(history.step_ms / 1000)} for one value.</p>`}`}`;
 }

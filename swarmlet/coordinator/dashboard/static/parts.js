@@ -1,6 +1,7 @@
 // Small parts that all pages share.
 import { createContext, html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, now, useLink, useTopic } from "./wire.js";
+import { line } from "./shell.js";
 
 // Symbols stand beside colours, for whoever does not tell the colours apart.
 const LOOKS = {
@@ -12,8 +13,8 @@ const LOOKS = {
   running: ["good", "●"], stopping: ["calm", "◌"], succeeded: ["good", "✓"], failed: ["bad", "✕"], stopped: ["calm", "■"], lost: ["bad", "?"],
   // coordinators
   leads: ["good", "●"], votes: ["good", "○"], follows: ["calm", "○"], "only-votes": ["good", "○"], waits: ["calm", "○"], silent: ["bad", "✕"],
-  // what the page says of them itself: it does not do well
-  ailing: ["warn", "!"],
+  // what the page says of them itself
+  ailing: ["warn", "!"], updating: ["busy", "↻"], idle: ["calm", "○"],
 };
 
 /** Returns what the page calls a state. */
@@ -29,20 +30,20 @@ export function mood(node) {
   return node.next_step ? "ailing" : "ready";
 }
 
-export function State({ of }) {
+export function State({ of, words = stateName(of) }) {
   const [tone, symbol] = look(of);
-  return html`<span class="state ${tone}"><span aria-hidden="true">${symbol}</span> ${stateName(of)}</span>`;
+  return html`<span class="state ${tone}"><span aria-hidden="true">${symbol}</span> ${words}</span>`;
 }
 
 /** A button that copies a text; `of` says which, for whoever does not see what stands beside it. */
-export function Copy({ text, of = text }) {
+export function Copy({ text, of = text, kind }) {
   const [done, setDone] = useState("Copy");
   useEffect(() => {
     const id = done !== "Copy" && setTimeout(() => setDone("Copy"), 2000);
     return () => clearTimeout(id);
   }, [done]);
   const copy = () => navigator.clipboard.writeText(text).then(() => setDone("Copied"), () => setDone("Not allowed: select the text"));
-  return html`<button type="button" onClick=${copy} aria-label="${done}: ${of}">${done}</button>`;
+  return html`<button type="button" class=${kind} onClick=${copy} aria-label="${done}: ${of}">${done}</button>`;
 }
 
 /** The version of a node's agent, with the one that it lacks. */
@@ -67,12 +68,13 @@ export function Advice({ text }) {
   return html`<div class="next">next: ${text.trim().replace(/: (?=stratoswarm |swarmlet )/g, ":  ").split(/ {2,}/).map(part)}</div>`;
 }
 
-/** What was refused: what, what stayed as it was, and what to do. */
+/** What was refused: what, what stayed as it was, and what to do; a form has fields where a command has options. */
 export function Failure({ why }) {
   if (!why) return null;
-  return html`<div class="failure" role="alert"><strong>${why.what || String(why)}</strong>
+  const what = (why.what || String(why)).replace(/^the coordinator cannot take this request: | \(--[\w-]+\)/g, "");
+  return html`<div class="failure" role="alert"><strong>${what}</strong>
     ${why.unchanged && html`<p>${why.unchanged}</p>`}
-    ${why.next && html`<${Advice} text=${why.next} />`}</div>`;
+    ${why.next && html`<${Advice} text=${why.next.replace(/^--([\w-]+) (\S+|'.*')$/, "use the $1 $2")} />`}</div>`;
 }
 
 /** Returns what makes a change and gives its answer, and why the last one was refused. Two clicks make one change. */
@@ -103,6 +105,18 @@ export function useMay() {
   return (role, whole = false) => ROLES.indexOf(me?.role) >= ROLES.indexOf(role) && !(whole && me.scope);
 }
 
+/** Returns the command that gives somebody a role and leaves the rest; an administrator is one of the whole cluster. */
+export function grantOf({ name, exec, scope }, role) {
+  return line(["stratoswarm", "users", "grant", name, role, ...(exec ? ["--exec"] : []), ...(scope ? ["--on", role === "admin" ? "all" : scope] : [])]);
+}
+
+/** Says why somebody does not get inside replicas. */
+export function NoExec() {
+  const me = useContext(Me);
+  return html`<p class="panel">This needs the right to go inside replicas, which no role includes. An administrator gives it to you:${" "}
+    <${Command} text=${grantOf({ ...me, exec: true }, me.role === "admin" ? "admin" : "operator")} /></p>`;
+}
+
 /** Asks before something is done that cannot be taken back. */
 export function Sure({ text, yes, act, close }) {
   const panel = useRef(null);
@@ -110,6 +124,16 @@ export function Sure({ text, yes, act, close }) {
   return html`<div class="panel" tabindex="-1" ref=${panel}><p>${text}</p><div class="tools">
     <button type="button" class="danger" onClick=${() => { close(); act(); }}>${yes}</button>
     <button type="button" onClick=${close}>Cancel</button></div></div>`;
+}
+
+/** Returns a button that asks before it removes something, the question, and why a removal was refused. */
+export function useRemoval(again) {
+  const [asked, setAsked] = useState(null);
+  const [change, failure] = useChange();
+  const button = (name, text, path) => html`<button type="button" class="danger" aria-label="Remove ${name} ..."
+    onClick=${() => setAsked({ name, text, path })}>Remove ...</button>`;
+  return [button, html`${asked && html`<${Sure} key=${asked.path} text=${asked.text} yes="Remove ${asked.name}" close=${() => setAsked(null)}
+    act=${async () => await change("DELETE", asked.path) && again()} />`}<${Failure} why=${failure} />`];
 }
 
 const REFRESH_MS = 10000;
@@ -164,6 +188,23 @@ export function ago(ms, at = now()) {
   return `${Math.round(s / 86400)} d`;
 }
 
+/** How long ago something was, with the time itself for whoever points at it. */
+export function Moment({ ms }) {
+  return html`<time class="quiet" title=${new Date(ms).toLocaleString()}>${ago(ms, useClock(10000))} ago</time>`;
+}
+
+/** Returns a text of the coordinator with its times of day as the reader's clock has them, or as a time from now. */
+export function withLocalTimes(text) {
+  return text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d(?::\d\d)?) UTC/g, (_, day, time) => {
+    const ms = Date.parse(`${day}T${time}Z`);
+    const local = new Date(ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" });
+    return ms > now() ? `in ${ago(now(), ms)} (${local})` : local;
+  });
+}
+
+/** Returns the name of a user, as the log has it, for people. */
+export const userOf = (actor) => (actor === "uid:0" ? "root" : actor.replace(/^(user|robot):/, "").replace(/^uid:/, "the local user "));
+
 /** Returns a length of time in its largest unit that is exact: 90 s, 10 min, 7 d. */
 export function duration(seconds) {
   const [length, unit] = [[86400, "d"], [3600, "h"], [60, "min"]].find(([one]) => seconds && seconds % one === 0) || [1, "s"];
@@ -196,7 +237,7 @@ export const Tabs = ({ page, name, current, of }) => html`<nav class="choice" ar
 /** A table with a title for each column; on a narrow screen each row stands for itself. Its rows are made of `cell`. */
 export function Table({ name, columns, children }) {
   return html`<div class="wide" tabindex="0" role="region" aria-label=${name}><table class="list">
-    <thead><tr>${columns.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead><tbody>${children}</tbody></table></div>`;
+    <thead><tr>${columns.map((title) => html`<th scope="col">${title === "Action" ? html`<span class="unseen">${title}</span>` : title}</th>`)}</tr></thead><tbody>${children}</tbody></table></div>`;
 }
 
 /** One value in a row of a table; `kind` is text for one that may be long. */
@@ -214,6 +255,14 @@ export function Loading() {
   return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">One moment ...</p>`
     : html`<h1>No news</h1><p>This page appears by itself as soon as there is news again.</p>`;
 }
+
+/** Returns a page that is loaded when it is opened: the first view stays small. */
+export const lazy = (load, name) => (route) => {
+  const [{ module, failure }, setLoaded] = useState({});
+  useEffect(() => { load().then((found) => setLoaded({ module: found }), (why) => setLoaded({ failure: why })); }, []);
+  if (failure) return html`<${Failure} why=${{ what: "This page did not arrive. Load it again." }} />`;
+  return module ? html`<${module[name]} ...${route} />` : html`<${Loading} />`;
+};
 
 /** What is known of something, as pairs of a name and a value; unknown ones are left out. */
 export function Facts({ of }) {

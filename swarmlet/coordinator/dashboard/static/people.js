@@ -1,6 +1,7 @@
 // People and programs that may use the cluster from other machines: what they may do, and their tokens.
 import { html, useState } from "./vendor/preact.js";
-import { ago, cell, Command, Failure, inOrder, Loading, OnlyHere, Sure, Table, useAnswer, useChange, useClock, useCluster } from "./parts.js";
+import { ago, cell, Command, counted, Failure, inOrder, Loading, OnlyHere, Sure, Table, useAnswer, useChange, useClock, useCluster } from "./parts.js";
+import { invites } from "./wire.js";
 import { newInvitation, newToken } from "./credentials.js";
 
 const ROLES = {
@@ -9,6 +10,9 @@ const ROLES = {
   admin: "admin: does everything",
   scraper: "scraper: reads the metrics alone",
 };
+
+// For how many days a token is good, unless one says otherwise.
+const DAYS = { person: 365, robot: 90, phone: 90 };
 
 export function People() {
   const [found, failure, again] = useAnswer("/v1/users");
@@ -19,32 +23,56 @@ export function People() {
   const list = [...found.items].sort((a, b) => inOrder(a.name, b.name));
   return html`<h1>People</h1>
     <${Failure} why=${failure} />
+    <${Switch} endpoints=${cluster.api} />
     ${list.length === 0 && html`<p class="quiet">Nobody uses the cluster from another machine yet</p>`}
     <ul class="plain">${list.map((who) => html`<${Person} key=${who.name} of=${who} isLast=${admins.length === 1 && who.role === "admin"} again=${again} />`)}</ul>
-    ${cluster.api.length ? html`<${LetIn} again=${again} />`
-    : html`<p>Only the coordinator's machine uses the cluster. To let others in, start the coordinator with a port for them:${" "}
-      <${Command} text="stratoswarm up --api 0.0.0.0" /></p>`}`;
+    ${cluster.api.length > 0 && html`<${LetIn} again=${again} />`}`;
 }
 
-/** Returns what makes somebody a token or an invitation, and shows it. */
+/** Opens or closes the port for other machines. */
+function Switch({ endpoints }) {
+  const [note, setNote] = useState("");
+  const [isAsking, setAsking] = useState(false);
+  const [change, failure] = useChange();
+  const isOn = endpoints.length > 0;
+  const turn = async (on) => setNote((await change("POST", "/v1/cluster/api", { on }))?.note || "");
+  return html`<div class="panel switch"><div><strong id="switch">Other machines may use this cluster</strong>
+        <p class="quiet">${isOn ? `At ${endpoints.join(", ")}. Everybody needs an invitation or a token.` : "Only the coordinator's machine does. Devices stay connected either way."}</p>
+        ${note && html`<p class="warn" role="status">Note: ${note}</p>`}</div>
+      <button type="button" role="switch" aria-checked=${isOn} aria-labelledby="switch" onClick=${() => (isOn ? setAsking(true) : turn(true))}></button></div>
+    ${isAsking && html`<${Sure} yes="Shut them out" act=${() => turn(false)} close=${() => setAsking(false)}
+      text="Everybody on another machine is cut off at once, you too if you are on one. On the coordinator's machine it can be turned on again." />`}
+    <${Failure} why=${failure} />`;
+}
+
+/** Returns what makes somebody a token, an invitation or an address for a browser, and shows it. */
 function useCredential(change) {
   const [made, setMade] = useState(null);
-  const give = async ({ name, kind }) => {
+  const give = async (name, kind, days) => {
     const path = `/v1/users/${encodeURIComponent(name)}/credentials`;
+    const life = { lasts_s: days * 86400 };
     if (kind === "robot") {
       const { token, digest } = await newToken();
-      if (await change("POST", path, { digest })) setMade({ title: `The token of ${name}, good for 90 days. Nobody can show it again:`, text: token });
-    } else {
-      const { text, digest } = await newInvitation();
-      const title = `${name} runs this on the other machine, once, within an hour:`;
-      const answer = await change("POST", path, { digest, proof: "invitation", lasts_s: 365 * 86400 });
-      if (answer) setMade({ title, addresses: answer.endpoints, text: `stratoswarm login ${await text(answer)}` });
+      if (await change("POST", path, { digest, ...life })) setMade({ title: `The token of ${name}, good for ${counted(days, "day")}. Nobody can show it again:`, text: token });
+      return;
     }
+    const { text, link, digest } = await newInvitation();
+    const answer = await change("POST", path, { digest, proof: "invitation", ...life });
+    if (!answer) return;
+    const addresses = answer.endpoints;
+    if (kind === "person") return setMade({ title: `${name} runs this on the other machine, once, within an hour:`, addresses, text: `stratoswarm login ${await text(answer)}` });
+    const { qr } = invites() && await change("POST", "/qr", { text: link(answer) }) || {};
+    const hint = answer.pin && "The browser warns of the cluster's own certificate: choose Advanced, then Proceed.";
+    setMade({ title: `Open this there, once, within an hour; that browser is ${name} then:`, addresses, text: link(answer), qr, hint });
   };
-  return [give, made && html`<div class="panel" role="status"><p>${made.title}</p><${Command} text=${made.text} />
-    <${OnlyHere} addresses=${made.addresses || []} /></div>`];
+  return [give, made && html`<div class="panel steps" role="status"><p>${made.title}</p>
+    ${made.qr && html`<img class="code" src=${made.qr} alt="The address as a QR code" />`}<${Command} text=${made.text} />
+    ${made.hint && html`<p class="quiet">${made.hint}</p>`}<${OnlyHere} addresses=${made.addresses || []} /></div>`];
 }
 
+const Scope = ({ value, set, role }) => ["viewer", "operator"].includes(role) && html`<label>Only on devices with <input value=${value}
+  placeholder="all, or city=berlin" autocapitalize="none" spellcheck=${false} onInput=${(event) => set(event.target.value.trim())} /></label>`;
+const scopeFor = (role, scope) => (["viewer", "operator"].includes(role) && scope !== "all" ? scope : "");
 const Role = ({ value, set }) => html`<label>Role <select value=${value} onChange=${(event) => set(event.target.value)}>
   ${Object.entries(ROLES).map(([name, title]) => html`<option value=${name}>${title}</option>`)}</select></label>`;
 const Enters = ({ value, set }) => html`<label><input type="checkbox" checked=${value} onChange=${(event) => set(event.target.checked)} />
@@ -56,9 +84,9 @@ function Person({ of: who, isLast, again }) {
   const [change, failure] = useChange();
   const [give, made] = useCredential(change);
   const path = `/v1/users/${encodeURIComponent(who.name)}`;
-  const { role, exec } = { ...who, ...wish };
+  const { role, exec, scope = "" } = { ...who, ...wish };
   const after = async (answer) => { if (await answer) { setWish({}); again(); } };
-  const grant = () => after(change("POST", `${path}/grant`, { role, exec }));
+  const grant = () => after(change("POST", `${path}/grant`, { role, exec, scope: scopeFor(role, scope) }));
   const last = isLast ? `${who.name} is the last administrator: after this only root and the coordinator's user, on its machine, can administer the cluster.` : "";
   const ask = (event) => {
     event.preventDefault();
@@ -68,12 +96,14 @@ function Person({ of: who, isLast, again }) {
   const remove = () => setAsking({
     text: `All tokens of ${who.name} end at once. ${last}`, yes: `Remove ${who.name}`, act: () => after(change("DELETE", path)),
   });
-  return html`<li class="panel"><h2>${who.name} <span class="quiet">${[who.kind === "robot" ? "program" : "person", who.scope].filter(Boolean).join(" · ")}</span></h2>
+  return html`<li class="panel"><h2>${who.name} <span class="quiet">${[who.kind === "robot" ? "program or screen" : "person", who.scope].filter(Boolean).join(" · ")}</span></h2>
     <form class="tools" aria-label=${who.name} onSubmit=${ask}>
       <${Role} value=${role} set=${(name) => setWish({ ...wish, role: name })} />
+      <${Scope} value=${scope} role=${role} set=${(label) => setWish({ ...wish, scope: label })} />
       <${Enters} value=${exec} set=${(may) => setWish({ ...wish, exec: may })} />
-      <button disabled=${role === who.role && exec === who.exec}>Change the role</button>
-      <button type="button" onClick=${async () => { await give(who); again(); }}>${who.kind === "robot" ? "Make a token" : "New invitation"}</button>
+      <button disabled=${role === who.role && exec === who.exec && scope === (who.scope || "")}>Change the role</button>
+      <button type="button" onClick=${async () => { await give(who.name, who.kind, DAYS[who.kind]); again(); }}>${who.kind === "robot" ? "Make a token" : "New invitation"}</button>
+      ${who.kind === "robot" && html`<button type="button" onClick=${async () => { await give(who.name, "phone", DAYS.phone); again(); }}>New address</button>`}
       <button type="button" class="danger" onClick=${remove}>Remove ...</button></form>
     ${asking && html`<${Sure} ...${asking} close=${() => setAsking(null)} />`}
     <${Failure} why=${failure} />
@@ -84,15 +114,16 @@ function Person({ of: who, isLast, again }) {
 function Tokens({ of: who, revoke }) {
   const at = useClock(10000);
   if (!who.credentials.length) return null;
-  return html`<${Table} name="Tokens: ${who.name}" columns=${["Token", "Good for", "Used last, ago", "Revoke"]}>
+  return html`<${Table} name="Tokens: ${who.name}" columns=${["Token", "Good until", "Used last", "Action"]}>
     ${who.credentials.map((one) => html`<tr key=${one.credential_id}>
       <th scope="row"><code>${one.credential_id}</code>${one.proof === "invitation" && ` invitation`}</th>
-      ${cell("Good for", one.expired ? "expired" : ago(at, one.expires_ms))}
-      ${cell("Used last, ago", one.used_ms ? ago(one.used_ms, at) : "–")}
-      <td><button type="button" aria-label="Revoke: ${one.credential_id}" onClick=${() => revoke(one.credential_id)}>Revoke</button></td></tr>`)}<//>`;
+      ${cell("Good until", one.expired ? "expired" : new Date(one.expires_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))}
+      ${cell("Used last", one.used_ms ? `${ago(one.used_ms, at)} ago` : "–")}
+      <td class="actions"><button type="button" aria-label="Revoke: ${one.credential_id}" onClick=${() => revoke(one.credential_id)}>Revoke</button></td></tr>`)}<//>`;
 }
 
 function LetIn({ again }) {
+  const [scope, setScope] = useState("");
   const [kind, setKind] = useState("person");
   const [role, setRole] = useState("viewer");
   const [exec, setExec] = useState(false);
@@ -100,17 +131,20 @@ function LetIn({ again }) {
   const [give, made] = useCredential(change);
   const letIn = async (event) => {
     event.preventDefault();
-    const name = new FormData(event.target).get("name").trim();
-    if (!await change("POST", "/v1/users", { name, kind, role, exec })) return;
-    await give({ name, kind });
+    const given = new FormData(event.target);
+    const name = given.get("name").trim();
+    if (!await change("POST", "/v1/users", { name, kind: kind === "person" ? kind : "robot", role, exec, scope: scopeFor(role, scope) })) return;
+    await give(name, kind, Number(given.get("days")));
     again();
   };
   const choice = (value, title) => html`<label><input type="radio" name="kind" checked=${kind === value} onChange=${() => setKind(value)} /> ${title}</label>`;
-  return html`<h2>Let somebody in</h2><form class="panel steps" onSubmit=${letIn}>
-      <fieldset><legend>Who</legend>${choice("person", "A person, who logs in with stratoswarm")}${choice("robot", "A program or a screen, which gets a token")}</fieldset>
+  return html`<h2>Let somebody in</h2><div class="columns"><form class="panel steps" onSubmit=${letIn}>
+      <fieldset><legend>Who</legend>${choice("person", "A person, who logs in with stratoswarm")}
+        ${choice("phone", "My phone or a screen, which opens this page")}${choice("robot", "A program, which gets a token")}</fieldset>
       <label>Name <input name="name" required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" /></label>
-      <${Role} value=${role} set=${setRole} /><${Enters} value=${exec} set=${setExec} />
-      <button class="primary">${kind === "robot" ? "Make a token" : "Invite"}</button></form>
-    <${Failure} why=${failure} />
-    ${made}`;
+      <${Role} value=${role} set=${setRole} /><${Scope} value=${scope} role=${role} set=${setScope} />
+      <label>For how many days <input name="days" type="number" min="1" max="3650" required key=${kind} defaultValue=${DAYS[kind]} /></label>
+      <${Enters} value=${exec} set=${setExec} />
+      <button class="primary">${{ robot: "Make a token", person: "Invite", phone: "Make its address" }[kind]}</button></form>
+    <div><${Failure} why=${failure} />${made}</div></div>`;
 }

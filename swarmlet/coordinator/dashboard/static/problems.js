@@ -1,6 +1,6 @@
 // Problems, one row for each cause and the worst first; those that were put away are folded.
 import { html, useState } from "./vendor/preact.js";
-import { Advice, ago, Failure, inOrder, useChange, useClock, useMay, useSome } from "./parts.js";
+import { Advice, ago, Failure, inOrder, useChange, useClock, useMay, userOf, useSome } from "./parts.js";
 
 const SHOWN = 10;
 const NAMED = 6;
@@ -41,7 +41,7 @@ function Problem({ of: one, at, isOwn }) {
       <div class="rest">
         ${one.detail && html`<p>${one.detail}</p>`}
         ${!sole && workloads.length > 0 && html`<${Affected} list=${workloads} />`}
-        ${who ? html`<p class="quiet">${who.replace(/^user:/, "")} put it away ${ago(one.dismissed_ms, at)} ago</p>`
+        ${who ? html`<p class="quiet">${userOf(who)} put it away ${ago(one.dismissed_ms, at)} ago</p>`
     : !sole && one.next_step && html`<${Advice} text=${one.next_step} />`}</div>
       <${Failure} why=${failure} /></div>
     <button type="button" class="unfold" aria-expanded=${isOpen} aria-label="Details: ${one.summary}" onClick=${() => setOpen(!isOpen)}>

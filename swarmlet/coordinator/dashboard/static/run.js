@@ -1,18 +1,18 @@
 // Starts work: an image or a script by a form, or a pasted file.
-import { html, useState } from "./vendor/preact.js";
+import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { Command, Failure, Tabs, useChange } from "./parts.js";
+import { Command, Failure, Tabs, useChange, useMay } from "./parts.js";
 import { Deploy } from "./deploy.js";
-import { openQuote, words } from "./shell.js";
+import { openQuote, shellOperator, words } from "./shell.js";
 
 // A joined agent has 8080.
 const FIRST_PORT = 8081;
 const NOT_STARTED = "Nothing was started";
 
-export function Run({ path: [which] }) {
-  return html`<h1>Run an app</h1>
+export function Run({ path: [which], query }) {
+  return html`<h1>${query.edit ? "Edit an app" : "Run an app"}</h1>
     <${Tabs} page="run" name="Run an app" current=${which} of=${[["", "An image or a command"], ["file", "A Compose file"]]} />
-    <${which === "file" ? Deploy : Form} />`;
+    <${which === "file" ? Deploy : Form} query=${query} />`;
 }
 
 function Form() {
@@ -21,11 +21,14 @@ function Form() {
   const [mistake, setMistake] = useState(null);
   const [change, failure] = useChange();
   const work = [...(useTopic("workloads").rows?.values() || [])];
+  const mayPublish = useMay()("operator", true);
+  const first = useRef(null);
+  useEffect(() => { setTimeout(() => first.current?.focus()); }, []); // after a new page has taken the focus
   const isImage = kind === "container";
   const start = async (event) => {
     event.preventDefault();
     const given = Object.fromEntries(new FormData(event.target));
-    const found = isImage ? mistakeIn(given) : null;
+    const found = mistakeIn(given);
     setMistake(found);
     if (found) return event.target.elements[found.field].focus();
     const made = await change("POST", "/v1/workloads", request(given));
@@ -34,41 +37,57 @@ function Form() {
   const choice = (value, title) => html`<label><input type="radio" name="kind" value=${value} checked=${kind === value}
     onChange=${() => setKind(value)} /> ${title}</label>`;
   const isService = isImage || port !== "";
-  return html`<form class="panel steps" onSubmit=${start}>
+  return html`<form onSubmit=${start}><div class="columns"><div class="panel steps">
       <fieldset><legend>What</legend>${choice("container", "Image")}${choice("process", "Command")}</fieldset>
-      ${isImage ? html`<label>Image <input name="image" required placeholder="nginx:1.27" autocomplete="off" autocapitalize="none" /></label>
+      ${isImage ? html`<label>Image <input name="image" ref=${first} required placeholder="nginx:1.27" autocomplete="off" autocapitalize="none" /></label>
         <label>Command <input name="command" placeholder="that of the image" autocomplete="off" spellcheck="false" /></label>`
     : html`<label>Command <textarea name="command" required rows="4" cols="60" placeholder="sh runs these lines" spellcheck="false"
         autocapitalize="none"></textarea></label>`}
       <div class="tools"><label>It listens on port <input name="port" type="number" min="1" max="65535" value=${port}
           onInput=${(event) => setPort(event.target.value)} /></label>
-        ${port && html`<label>Publish it at <input name="publish" type="number" min="1" max="65535" required
+        ${port && mayPublish && html`<label>Publish it at <input name="publish" type="number" min="1" max="65535" placeholder="no port"
           defaultValue=${freePort(work)} /></label>`}</div>
       <div class="tools"><label>Name <input name="name" autocomplete="off" autocapitalize="none" placeholder="made up" /></label>
         <label>Replicas <input name="replicas" type="number" min="1" max="10000" defaultValue="1" required /></label></div>
       <label>It is <select name="mode" key=${isService}>
         <option value="service" defaultSelected=${isService}>a service: started again whenever it ends</option>
-        <option value="batch" defaultSelected=${!isService}>a task: runs until it is done</option></select></label>
-      <button class="primary">Start</button></form>
-    <${Failure} why=${mistake || (failure && withoutOptions(failure))} />
-    <p class="quiet">All other options: <${Command} text="stratoswarm run --help" /></p>`;
+        <option value="batch" defaultSelected=${!isService}>a task: runs until it is done</option></select></label></div>
+    <div class="panel steps whole-width"><h2>If it needs more</h2>
+      <label>Variables <textarea name="env" rows="5" placeholder="NAME=VALUE" spellcheck=${false} autocapitalize="none"></textarea></label>
+      <label>A folder whose data is kept <input name="volume" placeholder=${isImage ? "/var/lib/data" : "data"} autocapitalize="none" /></label>
+      <label>Most memory, in MB <input name="memory" type="number" min="1" placeholder="any" /></label>
+      <p class="quiet">All other options: <a href="#/run/file">a Compose file</a>, or <${Command} text="stratoswarm run --help" /></p></div></div>
+    <button class="primary">Start</button></form>
+    <${Failure} why=${mistake || failure} />`;
 }
 
-function mistakeIn({ image, command }) {
+/** Returns the lines of the box for variables, each as a name and a value; null for one that is neither. */
+const variablesOf = (text) => text.split(/\r?\n/).filter((one) => one.trim()).map((one) => /^\s*([^=\s]+)=(.*)$/.exec(one)?.slice(1) ?? null);
+
+function mistakeIn({ kind, image, command, env }) {
+  if (variablesOf(env).includes(null)) return { field: "env", what: "Write each variable in a line of its own, as NAME=VALUE", unchanged: NOT_STARTED };
+  if (kind !== "container") return null;
   const quote = openQuote(command);
   if (/\s/.test(image.trim())) {
     const what = "The name of an image is one word, such as nginx:1.27. A whole docker run goes where a Compose file does";
     return { field: "image", what, unchanged: NOT_STARTED };
   }
+  const operator = shellOperator(command);
+  if (operator && !quote) {
+    const what = `No shell reads the command of an image, so ${operator} would be a word of it. Write  sh -c '...'  around it`;
+    return { field: "command", what, unchanged: NOT_STARTED };
+  }
   return quote ? { field: "command", what: `The command has a quotation mark ${quote} that is not closed`, unchanged: NOT_STARTED } : null;
 }
 
-function request({ kind, image, command, port, publish, name, replicas, mode }) {
+function request({ kind, image, command, port, publish, name, replicas, mode, env, volume, memory }) {
   const isImage = kind === "container";
   return {
     kind, mode, replicas: Number(replicas), name: name.trim() || undefined, restart: mode === "service" ? "always" : undefined,
     ...(isImage ? { image: image.trim(), command: words(command) } : { command: ["sh", "-c", command.replaceAll("\r\n", "\n")] }),
-    ...(port && { port: Number(port), ports: [{ port: Number(port), publish: Number(publish) }] }),
+    env: Object.fromEntries(variablesOf(env)),
+    ...(volume.trim() && { volumes: [{ name: "data", path: volume.trim() }] }), ...(memory && { resources: { memory_mb: Number(memory) } }),
+    ...(port && { port: Number(port) }), ...(port && publish && { ports: [{ port: Number(port), publish: Number(publish) }] }),
   };
 }
 
@@ -78,9 +97,4 @@ function freePort(work) {
   let port = FIRST_PORT;
   while (taken.has(port)) port++;
   return port;
-}
-
-/** Returns a refusal that names the fields of the form in place of the options of `stratoswarm run`. */
-function withoutOptions({ what, unchanged, next }) {
-  return { what: what.replace(/ \(--[\w-]+\)/g, ""), unchanged, next: next?.replace(/^--([\w-]+) (\S+)$/, "use the $1 $2") };
 }

@@ -1,10 +1,7 @@
 // Changes one device or all that are ticked: their labels, and whether they get work.
-import { html, useRef, useState } from "./vendor/preact.js";
-import { ask } from "./wire.js";
-import { counted, Failure, few } from "./parts.js";
-
-// Requests that are on their way at a time.
-const AT_ONCE = 4;
+import { html } from "./vendor/preact.js";
+import { counted, Failure } from "./parts.js";
+import { useEach } from "./each.js";
 
 /** Returns the labels of `city=berlin old-`, as the command line takes them; null if a word is neither. */
 function labelsOf(text) {
@@ -12,33 +9,9 @@ function labelsOf(text) {
   return pairs.includes(null) ? null : Object.fromEntries(pairs.map(([, key, value]) => [key, value ?? null]));
 }
 
-/** Returns what makes one change to each of some devices, and what came of it; a refusal stops no other. */
-function useEach(nodes) {
-  const [seen, setSeen] = useState({});
-  const isBusy = useRef(false);
-  const each = async (method, route, body) => {
-    if (isBusy.current) return false;
-    isBusy.current = true;
-    setSeen({ said: "One moment ..." });
-    const left = [...nodes];
-    const refused = [];
-    await Promise.all(Array.from({ length: AT_ONCE }, async () => {
-      while (left.length) {
-        const node = left.shift();
-        await ask(method, `/v1/nodes/${node.node_uid}/${route}`, body).catch((why) => refused.push([node.name, why]));
-      }
-    }));
-    isBusy.current = false;
-    const others = refused.length ? `; refused for ${few(refused.map(([name]) => name), 5)}` : "";
-    setSeen({ said: `Changed ${counted(nodes.length - refused.length, "device")}${others}.`, failure: refused[0]?.[1] });
-    return refused.length === 0;
-  };
-  return [each, html`<span role="status" class="quiet">${seen.said}</span>`, seen.failure, (what) => setSeen({ failure: { what } })];
-}
-
 /** The labels of some devices; with `isMany`, whether they get work too. */
 export function Selection({ nodes, isMany }) {
-  const [each, status, failure, refuse] = useEach(nodes);
+  const [each, status, failure, refuse] = useEach(nodes, "device", (node) => `/v1/nodes/${node.node_uid}`);
   const label = async (event) => {
     event.preventDefault();
     const box = event.target.elements.labels;

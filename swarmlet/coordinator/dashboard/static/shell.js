@@ -20,6 +20,9 @@ export function words(text) {
 /** Returns the quotation mark that is not closed, if there is one: it stands by itself. */
 export const openQuote = (text) => [...text.matchAll(PIECE)].map(([, , , , plain]) => plain).find((one) => one === "'" || one === '"');
 
+/** Returns the first character outside of quotes that only a shell understands, if there is one. */
+export const shellOperator = (text) => [...text.matchAll(PIECE)].map(([, , , , plain]) => plain).find((one) => one && ";|&<>".includes(one));
+
 const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** Returns words as a line that a shell splits into the same words. */

@@ -1,7 +1,7 @@
 // What the cluster keeps for its apps: volumes with their backups and moves, pushed images, and secrets.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Sure, Table, Tabs, useAnswer, useChange, useClock, useMay, useSome } from "./parts.js";
+import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
 import { packed } from "./credentials.js";
 
 const SHOWN = 100;
@@ -14,16 +14,6 @@ export function Storage({ path: [which = ""] }) {
   return html`<h1>Storage</h1>
     <${Tabs} page="storage" name="Storage" current=${which} of=${[["", "Volumes"], ["images", "Images"], ...(isAdmin ? [["secrets", "Secrets"]] : [])]} />
     <${Page} />`;
-}
-
-/** Returns a button that asks before it removes something, the question, and why a removal was refused. */
-function useRemoval(again) {
-  const [asked, setAsked] = useState(null);
-  const [change, failure] = useChange();
-  const button = (name, text, path) => html`<button type="button" class="danger" aria-label="Remove ${name} ..."
-    onClick=${() => setAsked({ name, text, path })}>Remove ...</button>`;
-  return [button, html`${asked && html`<${Sure} key=${asked.path} text=${asked.text} yes="Remove ${asked.name}" close=${() => setAsked(null)}
-    act=${async () => await change("DELETE", asked.path) && again()} />`}<${Failure} why=${failure} />`];
 }
 
 const usersOf = (one) => few(one.used_by, 3) || "nothing";
@@ -74,7 +64,7 @@ function Owner({ name, list, silent, again }) {
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
         ${cell("Last backup", one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago` : "never")}
-        <td>${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
+        <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 
 /** Begins a transfer with one of some choices, each a title and a request. */
@@ -96,7 +86,8 @@ function Backup({ name, begun }) {
     .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
   return html`<${Transfer} label="Into the folder" choices=${choices} path="/v1/backups/${part(name)}" verb="Back up" begun=${begun}>
     ${choices.length === 0 && html`<p>No device lends a folder for it (<code>SWARM_FOLDERS</code>).</p>`}
-    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p><//>`;
+    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p>
+    <p>To bring a backup back: <${Command} text="stratoswarm volume restore --help" /></p><//>`;
 }
 
 function Move({ name, list, begun }) {
@@ -119,8 +110,8 @@ function Images() {
   return html`<${Failure} why=${failure} />${question}
     ${shown.length > 0 && html`<${Table} name="Images" columns=${["Image", "Size", "For", "Pushed", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>${cell("Size", size(one.size))}
-        ${cell("For", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${one.pushed_by}`)}${cell("Used by", usersOf(one))}
-        <td>${isOperator && !one.used_by.length && remove(one.name, "Devices can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
+        ${cell("For", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${userOf(one.pushed_by)}`)}${cell("Used by", usersOf(one))}
+        <td class="actions">${isOperator && !one.used_by.length && remove(one.name, "Devices can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
       </tr>`)}<//>${more}`}
     <p>An image of your machine runs on every device without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
 }
@@ -136,8 +127,8 @@ function Secrets() {
   return html`<${Failure} why=${failure} />${question}
     ${shown.length > 0 && html`<${Table} name="Secrets" columns=${["Secret", "Set", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>
-        ${cell("Set", `${ago(one.set_ms, at)} ago by ${one.set_by}`)}${cell("Used by", usersOf(one))}
-        <td>${!one.used_by.length && remove(one.name, "Nobody can bring its value back.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
+        ${cell("Set", `${ago(one.set_ms, at)} ago by ${userOf(one.set_by)}`)}${cell("Used by", usersOf(one))}
+        <td class="actions">${!one.used_by.length && remove(one.name, "Nobody can bring its value back.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
     <h2>Set a secret</h2><${NewSecret} known=${found.items} again=${again} />`;
 }
 

@@ -93,6 +93,15 @@ export async function ask(method, path, body, session = token()) {
   return text ? JSON.parse(text) : null;
 }
 
+/** Returns the text of an answer; throws the Refusal that may stand behind a mark at its end. */
+export async function askText(path) {
+  const answer = await answerTo("GET", path, undefined, token());
+  const mark = answer.headers.get("Failure-Mark");
+  const [text, failure] = mark ? (await answer.text()).split(mark) : [await answer.text()];
+  if (failure) throw new Refusal(JSON.parse(failure).error);
+  return text;
+}
+
 /** Posts a request, and yields the lines of JSON of its answer; throws the Refusal that may stand behind a mark at its end. */
 export async function* askLines(path, body) {
   const answer = await answerTo("POST", path, body, token());
@@ -117,6 +126,14 @@ async function answerTo(method, path, body, session) {
   let told = { code: "", what: `${answer.status} ${answer.statusText}` };
   try { told = (await answer.json()).error; } catch { /* not one of ours */ }
   throw new Refusal(told.code === AWAY ? { code: AWAY, what: "The coordinator does not answer", unchanged: told.unchanged } : told);
+}
+
+/** Returns a WebSocket to a route; its first message says who we are. */
+export function openSocket(path) {
+  const socket = new WebSocket((HOME + path).replace(/^http/, "ws"));
+  socket.binaryType = "arraybuffer";
+  socket.addEventListener("open", () => socket.send(JSON.stringify({ auth: token() })));
+  return socket;
 }
 
 // ---- the stream

@@ -1,22 +1,31 @@
 // What several pages show of a workload: its state, and its links.
 import { html } from "./vendor/preact.js";
 import { isRelayed } from "./wire.js";
-import { inOrder, State } from "./parts.js";
+import { inOrder, State, withLocalTimes } from "./parts.js";
 
-const ORDER = ["down", "failed", "pending", "ailing", "starting", "stopping", "running", "scheduled", "succeeded", "stopped"];
+const ORDER = ["down", "failed", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
+
+/** Returns the mode of a workload, also of one that names none. */
+export const modeOf = ({ spec }) => spec.mode || (spec.restart === "always" ? "service" : "batch");
 
 /** Returns the state of a workload for people: what lacks replicas is not green. */
 export function stateOf(one) {
   if (one.down) return "down";
   const lacks = one.assignments.some((place) => place.state === "running" && place.node_state === "down");
   const restarts = one.assignments.some((place) => place.state === "preparing" && place.restarts > 0);
-  const ails = one.state === "running" ? lacks && one.running < one.wanted : one.state === "starting" && restarts;
-  return ails ? "ailing" : one.state;
+  if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
+  if (one.state !== "running") return one.state;
+  if (lacks && one.running < one.wanted) return "ailing";
+  if (one.updating || (one.update && one.update.phase !== "settled")) return "updating";
+  return one.wanted ? "running" : "idle";
 }
 
 export const WorkState = ({ of: one }) => html`<${State} of=${stateOf(one)} />`;
 
-export const worstFirst = (a, b) => ORDER.indexOf(stateOf(a)) - ORDER.indexOf(stateOf(b)) || inOrder(a.name, b.name);
+/** Returns the name of a workload with that of its application. */
+export const wholeName = ({ name, spec }) => (spec.app && !name.includes("/") ? `${spec.app}/${name}` : name);
+
+export const worstFirst = (a, b) => ORDER.indexOf(stateOf(a)) - ORDER.indexOf(stateOf(b)) || inOrder(wholeName(a), wholeName(b));
 
 /** Returns how many replicas run or have succeeded; nothing for a schedule that rests. */
 export const replicasOf = (one) => (one.state === "scheduled" ? "" : `${one.running + one.succeeded}/${one.wanted}`);
@@ -37,9 +46,10 @@ export function Links({ of: one, most }) {
     : html`<code>${short(address)}</code>`));
 }
 
-/** A workload in one line. */
-export const App = ({ of: one }) => html`<div class="app">
-  <a href="#/workloads/${one.workload_id}"><strong>${one.name.split("/").pop()}</strong></a>
+/** A workload in one line; with `isWhole` its name has its application. */
+export const App = ({ of: one, isWhole }) => html`<div class="app">
+  <a href="#/workloads/${one.workload_id}"><strong>${isWhole ? wholeName(one) : one.name.split("/").pop()}</strong></a>
   <span><${WorkState} of=${one} /> ${replicasOf(one)}</span>
-  <span class="quiet clipped">${one.spec.image?.split("/").pop().split("@")[0]}</span>
+  <span class="quiet clipped">${one.state === "scheduled" ? /next run in \S+ \S+/.exec(withLocalTimes(one.reason))?.[0]
+    : one.spec.image?.split("/").pop().split("@")[0]}</span>
   <span class="tools"><${Links} of=${one} most=${1} /></span></div>`;

@@ -1,14 +1,17 @@
 // One workload: its replicas, what all of them write, why each is where it is, and what can be done with it.
-import { html, useRef, useState } from "./vendor/preact.js";
-import { useTopic } from "./wire.js";
+import { html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
+import { isRelayed, useTopic } from "./wire.js";
 import {
-  Advice, ago, cell, Facts, Failure, few, Loading, percent, size, State, Sure, Table, useAnswer, useChange, useClock, useMay, useSome,
+  Advice, ago, cell, Facts, Failure, few, Loading, Me, NoExec, percent, size, State, Sure, Table, useAnswer, useChange, useClock, useMay, useSome,
+  withLocalTimes,
 } from "./parts.js";
 import { asked } from "./asked.js";
-import { Logs } from "./logs.js";
+import { History } from "./events.js";
+import { FailedOutput, Logs } from "./logs.js";
 import { Problems } from "./problems.js";
+import { Versions } from "./versions.js";
 import { Why } from "./why.js";
-import { Links, WorkState } from "./work.js";
+import { Links, modeOf, WorkState } from "./work.js";
 
 const SHOWN = 50;
 const PHASES = {
@@ -23,7 +26,8 @@ export function Workload({ path: [ref] }) {
   const { rows, failure } = useTopic("workload", ref);
   const known = [...(useTopic("problems").rows?.values() || [])];
   const at = useClock(5000);
-  const isOperator = useMay()("operator");
+  const may = useMay();
+  const isOperator = may("operator");
   const one = [...(rows?.values() || [])][0];
   if (failure) return html`<h1>${ref}</h1><${Failure} why=${failure} />`;
   if (!one) return html`<${Loading} />`;
@@ -32,24 +36,31 @@ export function Workload({ path: [ref] }) {
   const waits = one.state === "pending";
   const why = html`<h2>${waits ? "Why it waits" : "Why it runs there"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
   const devices = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
-  return html`<div class="heading"><h1>${one.name}</h1><div class="tools"><${Links} of=${one} /></div></div>
+  const isOver = FINISHED.includes(one.state);
+  const hasFailed = one.update?.failed && problems.some(({ kind, dismissed_by: who }) => kind === "update-failed" && !who);
+  // Each part that comes and goes has an element of its own: Preact may lose the order of loose ones.
+  return html`<div class="heading"><h1>${one.spec.app && !one.name.includes("/") && html`<span class="quiet">${one.spec.app} / </span>`}${one.name}</h1>
+      <div class="tools"><${Links} of=${one} /></div></div>
     <p><${WorkState} of=${one} /> <span class="quiet">${ago(one.since_ms, at)} ·</span> ${summary(one)}</p>
-    <${Problems} list=${problems} isOwn />
-    ${one.reason && !isExplained && html`<p class="panel">${one.reason}</p>`}
-    ${one.remedy && html`<div class="panel"><${Advice} text=${one.remedy} /></div>`}
-    ${one.update && one.update.phase !== "settled" && html`<${Update} of=${one} isOperator=${isOperator} />`}
-    ${isOperator && !FINISHED.includes(one.state) && html`<${Actions} of=${one} />`}
-    ${waits && why}
-    ${one.assignments.length > 0 && html`<h2>Output</h2>
-      <${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} />
-      <h2>Replicas</h2><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} />`}
-    ${!waits && why}
+    <div><${Problems} list=${problems} isOwn /></div>
+    <div class="notes">${one.reason && !isExplained && html`<p class="panel">${withLocalTimes(one.reason)}</p>`}
+      ${one.remedy && html`<div class="panel"><${Advice} text=${one.remedy} /></div>`}
+      ${one.update && one.update.phase !== "settled" && html`<${Update} of=${one} isOperator=${isOperator} />`}</div>
+    <div>${isOperator && html`<${isOver ? Again : Actions} of=${one} />`}</div>
+    <div>${waits && why}</div>
+    <div>${hasFailed && html`<${FailedOutput} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
+    <div>${one.assignments.length > 0 && html`<h2>Output</h2>
+      <div><${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} /></div>
+      <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} hasShell=${isOperator} /></div>`}</div>
+    <div><${Versions} of=${one} mayChange=${isOperator && !isOver} /></div>
+    <div>${may("viewer", true) && html`<${History} key=${one.workload_id} id=${one.workload_id} />`}</div>
+    <div>${!waits && why}</div>
     <h2>Settings</h2><${Facts} of=${asked(one.spec)} />`;
 }
 
 /** Returns in a sentence how many replicas run, and where. */
 function summary(one) {
-  if (one.state === "scheduled" && !one.down) return one.reason;
+  if (one.state === "scheduled" && !one.down) return withLocalTimes(one.reason);
   const homes = [...new Set(one.assignments.filter((place) => stateOf(place) === "running").map((place) => place.node))];
   const where = homes.length ? ` on ${few(homes, 3)}` : "";
   return `${one.running} of ${one.wanted} replicas run${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
@@ -66,7 +77,7 @@ function Update({ of: { workload_id: id, update }, isOperator }) {
   const [change, failure] = useChange();
   const button = (action, title) => html`<button type="button"
     onClick=${() => change("POST", `/v1/workloads/${id}/update`, { action })}>${title}</button>`;
-  return html`<div class="panel"><label class="progress"><span>Deployment ${update.version}: ${PHASES[update.phase] || update.phase}</span>
+  return html`<div class="panel"><label class="progress"><span>Version ${update.version}: ${PHASES[update.phase] || update.phase}</span>
       <progress max=${update.wanted} value=${update.updated}></progress> ${update.updated}/${update.wanted}</label>
     ${(update.why || (!update.failed && update.reason)) && html`<p>${update.why || update.reason}</p>`}
     ${isOperator && html`<div class="tools">
@@ -81,7 +92,6 @@ function Actions({ of: one }) {
   const path = `/v1/workloads/${one.workload_id}`;
   const toggle = (title, kind) => html`<button type="button" class=${kind} aria-expanded=${asking === title}
     onClick=${() => setAsking(asking === title ? "" : title)}>${title} ...</button>`;
-  const isSettled = !one.update || one.update.phase === "settled";
   const scale = async (event) => {
     event.preventDefault();
     if (await change("POST", `${path}/scale`, { replicas: Number(replicas) })) setReplicas(null);
@@ -92,17 +102,53 @@ function Actions({ of: one }) {
         <button disabled=${replicas === null || Number(replicas) === one.wanted}>Scale</button>`}
       ${one.spec.mode === "cron" ? html`<button type="button" onClick=${() => change("POST", `${path}/trigger`, {})}>Run now</button>`
     : html`<button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>Restart</button>`}
-      ${isSettled && one.version > 1 && toggle("Go back")}${toggle("Stop", "danger")}</form>
-    ${asking === "Go back" && html`<${Sure} text="The deployment before this one comes back. Data in volumes stays as it is now."
-      yes="Go back" act=${() => change("POST", `${path}/update`, { action: "revert" })} close=${() => setAsking("")} />`}
+      <a class="button" href="#/run/file?edit=${one.workload_id}">Edit</a>
+      ${one.running > 0 && html`<a class="button" href="#/shell/${one.workload_id}">Shell</a>${isRelayed() && toggle("Open for me")}`}
+      ${toggle("Stop", "danger")}</form>
+    ${asking === "Open for me" && html`<${Forward} of=${one} />`}
     ${asking === "Stop" && html`<${Sure} text="All replicas of ${one.name} end." yes="Stop ${one.name}"
       act=${() => change("POST", `${path}/stop`, {})} close=${() => setAsking("")} />`}
     <${Failure} why=${failure} />`;
 }
 
+/** A task runs again as it was; anything else comes back by its file. */
+function Again({ of: one }) {
+  const [change, failure] = useChange();
+  const file = `#/run/file?edit=${one.workload_id}`;
+  const run = async () => {
+    const made = await change("POST", `/v1/workloads/${one.workload_id}/trigger`, {});
+    if (made) location.hash = `#/workloads/${made.workload_id}`;
+  };
+  return html`<div class="tools">${modeOf(one) === "batch"
+    ? html`<button type="button" onClick=${run}>Run again</button><a class="button" href=${file}>Edit</a>`
+    : html`<a class="button" href=${file}>Run again ...</a>`}</div><${Failure} why=${failure} />`;
+}
+
+/** Lets `stratoswarm ui` forward a port of its machine, as `port-forward` does. */
+function Forward({ of: one }) {
+  const [url, setUrl] = useState("");
+  const [change, failure] = useChange();
+  if (!useContext(Me).exec) return html`<${NoExec} />`;
+  const open = async (event) => {
+    event.preventDefault();
+    const port = Number(event.target.elements.port.value) || undefined;
+    setUrl((await change("POST", "/forward", { workload: one.workload_id, port }))?.url || "");
+  };
+  return html`<form class="panel steps" onSubmit=${open}>
+    <p>A port that is not published opens on the machine of <code>stratoswarm ui</code> alone, while that runs.</p>
+    <div class="tools"><label>It listens on port <input name="port" type="number" min="1" max="65535" required=${one.spec.kind === "container"}
+        defaultValue=${one.spec.port || one.spec.ports?.[0]?.port || ""} onInput=${() => setUrl("")} /></label></div>
+    ${url ? html`<a class="button open" href=${url} target="_blank" rel="noopener noreferrer">Open ${url.slice("http://".length)} <span aria-hidden="true">↗</span></a>`
+    : html`<button class="primary">Forward it</button>`}<${Failure} why=${failure} /></form>`;
+}
+
 /** Returns the usage of a workload's replicas by their ids; the share of a core needs two measurements. */
 function useUsage(id) {
-  const [answer] = useAnswer(id && `/v1/workloads/${id}/usage`);
+  const [answer, , again] = useAnswer(id && `/v1/workloads/${id}/usage`);
+  useEffect(() => {
+    const second = id && setTimeout(again, 2000);
+    return () => clearTimeout(second);
+  }, [id]);
   const last = useRef({ usage: new Map() });
   if (!id) return new Map();
   if (answer && answer !== last.current.answer) {
@@ -118,16 +164,21 @@ function useUsage(id) {
 
 const memoryOf = ({ memory_mb: used, memory_limit_mb: most }) => [used, most].filter(Boolean).map((mb) => size(mb * 1e6)).join(" of ");
 
-/** Replicas that are not well come first, and those that have ended last. */
-function Replicas({ id, list, at }) {
+/** Replicas that are not well come first, and those that were stopped are folded. */
+function Replicas({ id, list, at, hasShell }) {
   const usage = useUsage(list.filter((place) => place.state === "running").length <= SHOWN && id); // each of their devices is asked
   const used = (place) => (place.state === "running" && usage.get(place.assignment_id)) || {};
   const rank = (place) => (OVER.includes(place.state) ? 2 : stateOf(place) === "running" ? 1 : 0);
-  const [shown, more] = useSome([...list].sort((a, b) => rank(a) - rank(b)), SHOWN);
-  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Processor", "Memory", "Restarts", "Deployment", "Why"]}>
+  const [isWhole, setWhole] = useState(false);
+  const isPast = (place) => ["stopped", "lost"].includes(place.state);
+  const past = list.every(isPast) ? 0 : list.filter(isPast).length;
+  const [shown, more] = useSome(list.filter((place) => isWhole || !past || !isPast(place)).sort((a, b) => rank(a) - rank(b)), SHOWN);
+  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Processor", "Memory", "Restarts", "Version", "Why", ...(hasShell ? ["Action"] : [])]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
         ${cell("Device", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
         ${cell("Since", ago(one.since_ms, at))}${cell("Processor", percent(used(one).permille))}${cell("Memory", memoryOf(used(one)) || "–")}
-        ${cell("Restarts", one.restarts)}${cell("Deployment", one.version)}${cell("Why", one.reason, "text")}</tr>`)}<//>
-    ${more}`;
+        ${cell("Restarts", one.restarts)}${cell("Version", one.version)}${cell("Why", withLocalTimes(one.reason) || null, "text")}
+        ${hasShell && html`<td class="actions">${stateOf(one) !== "down" && one.state === "running" && html`<a class="button"
+          href="#/shell/${id}?replica=${one.replica}" aria-label="Shell in replica ${one.replica}">Shell</a>`}</td>`}</tr>`)}<//>
+    ${more || (past > 0 && !isWhole && html`<p><button type="button" onClick=${() => setWhole(true)}>and ${past} that ended</button></p>`)}`;
 }

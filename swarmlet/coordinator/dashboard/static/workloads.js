@@ -1,10 +1,11 @@
 // All workloads, problems first.
 import { html, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
-import { ago, cell, Failure, Loading, Table, useClock, useMay, useSome } from "./parts.js";
+import { ago, cell, counted, Failure, few, Loading, Sure, Table, useClock, useMay, useSome, withLocalTimes } from "./parts.js";
+import { useEach, useTicks } from "./each.js";
 import { Find, found } from "./search.js";
 import { line } from "./shell.js";
-import { Links, replicasOf, stateOf, WorkState, worstFirst } from "./work.js";
+import { Links, replicasOf, stateOf, wholeName, WorkState, worstFirst } from "./work.js";
 
 const FINISHED = 200;
 const SHOWN = 100;
@@ -28,19 +29,35 @@ export function Workloads({ query }) {
     <div class="tools filters"><${Find} value=${query.find} example="shop nginx down" />
       <button type="button" onClick=${showFinished}>Show finished ones</button></div>
     <${Failure} why=${refused} />
-    ${list.length > 0 ? html`<${List} of=${list} />`
+    ${list.length > 0 ? html`<${List} of=${list} mayTick=${may("operator")} />`
     : html`<p class="quiet">${every.length ? "No app has all of these words" : "Nothing runs yet"}</p>`}`;
 }
 
-function List({ of: list }) {
+function List({ of: list, mayTick }) {
+  const [ticked, tick] = useTicks();
+  const chosen = list.filter((one) => ticked.has(one.workload_id)); // what a search hides is left alone
   const at = useClock(5000);
   const [shown, more] = useSome(list, SHOWN);
-  return html`<${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
+  return html`${mayTick && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === list.length}
+      onChange=${(event) => tick(list.map((one) => one.workload_id), event.target.checked)} /> All ${list.length}</label>
+      ${chosen.length > 0 && html`<${Ticked} of=${chosen} />`}</div>`}
+    <${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
-        <th scope="row"><a href="#/workloads/${one.workload_id}">${one.spec.app && !one.name.includes("/") ? `${one.spec.app}/` : ""}${one.name}</a></th>
+        <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Tick ${one.name}" checked=${ticked.has(one.workload_id)}
+          onChange=${(event) => tick([one.workload_id], event.target.checked)} /> `}<a href="#/workloads/${one.workload_id}">${wholeName(one)}</a></th>
         ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
-        ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", one.reason, "text")}
-        <td><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
+        ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", withLocalTimes(one.reason) || null, "text")}
+        <td class="actions"><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
+}
+
+function Ticked({ of: list }) {
+  const [each, status, failure] = useEach(list, "app", (one) => `/v1/workloads/${one.workload_id}`);
+  const [isAsking, setAsking] = useState(false);
+  return html`<div><div class="tools"><strong>${counted(list.length, "app")}</strong>
+      <button type="button" onClick=${() => each("POST", "restart", {})}>Restart</button>
+      <button type="button" class="danger" aria-expanded=${isAsking} onClick=${() => setAsking(!isAsking)}>Stop ...</button>${status}</div>
+    ${isAsking && html`<${Sure} text="All replicas of ${few(list.map((one) => one.name), 8)} end." yes="Stop ${counted(list.length, "app")}"
+      act=${() => each("POST", "stop", {})} close=${() => setAsking(false)} />`}<${Failure} why=${failure} /></div>`;
 }
 
 const what = (one) => [one.spec.image, line(one.spec.command)].filter(Boolean).join(" ");

@@ -14,25 +14,23 @@ from aiohttp import web
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.workloads import streams
 from swarmlet.coordinator.host.tasks import wait_for_first
+from swarmlet.coordinator.http.node_streams import PIECE, on_node, parts_from, send_or_drop
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.coordinator.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.kube.streams.connections import (
     CLOSE_S,
-    PIECE,
     ClientLine,
     agreed_protocol,
     is_websocket,
-    on_node,
-    send_or_drop,
     upgraded,
 )
 from swarmlet.coordinator.kube.streams.logs import ENDED_BY_STOP, new_output
-from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.manifests import body as bodies
 from swarmlet.model import exec_frames
-from swarmlet.model.exec_frames import Part, Parts, Size
+from swarmlet.model.exec_frames import Part, Size
 from swarmlet.model.requests import ExecRequest
 
 _V4, _V5 = "v4.channel.k8s.io", "v5.channel.k8s.io"
@@ -132,7 +130,7 @@ async def execute(request: web.Request, context: Context, container: Located) ->
     async with on_node(upgrade) as node, upgraded(request, protocol) as line:
         if Channel.STDIN not in wanted:
             await send_or_drop(node, exec_frames.packed(Part.INPUT))
-        await _converse(request, line, _parts_from(node), node, context.services.stopping)
+        await _converse(request, line, parts_from(node, "the pod"), node, context.services.stopping)
     return line.response
 
 
@@ -225,18 +223,6 @@ def input_parts(channel: int, data: bytes) -> list[bytes]:
             sizes = msgspec.json.Decoder(_TerminalSize).decode_lines(data)
             return [exec_frames.packed_size(Size(size.height, size.width)) for size in sizes[-1:]]
     return []
-
-
-async def _parts_from(node: Connection) -> AsyncGenerator[tuple[Part, bytes], None]:
-    """Yield the parts that a command sends; raise its failure, also when it ends without an exit code."""
-    reader = Parts()
-    with contextlib.suppress(ConnectionError, ValueError):
-        while data := await node.reader.read(PIECE):
-            for part, payload in reader.feed(data):
-                if part is Part.FAILED:
-                    raise exec_frames.read_failure(payload)
-                yield part, payload
-    raise error(Code.EXEC_CUT_OFF, workload="the pod", detail="the connection to its node ended")
 
 
 def exit_status(code: int) -> dict[str, object]:

@@ -11,13 +11,10 @@ from typing import Final, NamedTuple
 
 from aiohttp import WSMsgType, web
 
-from swarmlet.coordinator.control.workloads.streams import Upgrade
-from swarmlet.coordinator.host.tasks import cancel_all
+from swarmlet.coordinator.http.node_streams import PIECE
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.errors import invalid_request
 
-#: Bytes that are read at once; a part for a command may have twice as many.
-PIECE: Final = 32 * 1024
 _SPDY: Final = "SPDY/3.1"
 _PROTOCOL_HEADER: Final = "X-Stream-Protocol-Version"
 #: Seconds for a client to confirm the end of a connection.
@@ -100,36 +97,3 @@ async def _plain(request: web.Request, protocol: str) -> AsyncIterator[ClientLin
     finally:
         client.writer.close()
         transport.abort()
-
-
-@contextlib.asynccontextmanager
-async def on_node(upgrade: Upgrade) -> AsyncIterator[Connection]:
-    """Open a stream on a node for the length of a block; reading from it ends when the stream does.
-
-    Raises:
-        SwarmletError: The node cannot open the stream.
-    """
-    async with upgrade.node_stream as stream:
-        ours, theirs = socket.socketpair()
-
-        async def carry() -> None:
-            try:
-                await stream.carry(theirs.fileno(), theirs.fileno())
-            finally:
-                with contextlib.suppress(OSError):
-                    theirs.shutdown(socket.SHUT_RDWR)
-
-        with theirs:
-            connection = Connection(*await asyncio.open_unix_connection(sock=ours))
-            carrying = asyncio.create_task(carry())
-            try:
-                yield connection
-            finally:
-                connection.writer.transport.abort()
-                await cancel_all([carrying])
-
-
-async def send_or_drop(node: Connection, data: bytes) -> None:
-    """Send bytes to a stream on a node, unless that reads no more: its last output may be on its way."""
-    with contextlib.suppress(ConnectionError, RuntimeError):
-        await node.send(data)

@@ -19,16 +19,14 @@ from swarmlet.coordinator.control.workloads import streams
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.coordinator.http.call import Query
+from swarmlet.coordinator.http.node_streams import PIECE, on_node, send_or_drop
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.coordinator.kube.streams import spdy_frames as spdy
 from swarmlet.coordinator.kube.streams.connections import (
-    PIECE,
     ClientLine,
     agreed_protocol,
-    on_node,
-    send_or_drop,
     upgraded,
 )
 from swarmlet.errors import SwarmletError, invalid_request

@@ -10,9 +10,10 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import queries, revisions
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
+from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, SteerWorkload
@@ -30,15 +31,16 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     for request in command.submit:
         submit(db, request, command, effects)
     for request in command.update:
-        update(db, request, command.at_ms, effects)
+        update(db, request, command, effects)
     for rollout_change in command.steer:
         steer(db, rollout_change, effects)
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
 
 
-def update(db: sqlite3.Connection, request: Asked, at_ms: int, effects: Effects) -> None:
+def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> None:
     """Give a workload its next version."""
+    at_ms = command.at_ms
     workload = queries.workload(db, request.workload_id)
     if workload is None or workload.stopping:
         raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.name)
@@ -49,6 +51,7 @@ def update(db: sqlite3.Connection, request: Asked, at_ms: int, effects: Effects)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
     rollout = replace(rollout, deployed_ms=at_ms if request.joint else 0, image_check=request.image_check)
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
+    revisions.add(db, workload, wanted, command)
     if request.at_once:
         rollout = replace(rollout, at_once=True, next=workload.rollout.next)
     interim = _interim_version(db, workload, rollout.good) if request.opens_ms else None

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from swarmlet.coordinator.store import queries, time_limits
+from swarmlet.coordinator.store import pasted_files, queries, time_limits
 from swarmlet.coordinator.store.apply import images, secrets
 from swarmlet.coordinator.store.apply.removal import forgive
 from swarmlet.coordinator.store.commands import Prune
@@ -43,6 +43,7 @@ def prune(db: sqlite3.Connection, command: Prune, effects: Effects) -> None:
         "DELETE FROM admission WHERE at_ms < ?", (command.at_ms - time_limits.RETRY_MS,)
     ).rowcount
     old_removals = db.execute("DELETE FROM gone WHERE until_ms < ?", (command.at_ms,)).rowcount
+    pasted_files.drop_unused(db)
     versions = db.execute(_UNUSED_VERSIONS).rowcount
     unused_count = images.drop_unused(db) + secrets.drop_unused(db)
     if old_results or old_admissions or old_removals or versions or unused_count:
@@ -56,7 +57,7 @@ def _drop_workload(db: sqlite3.Connection, workload_id: str, effects: Effects) -
         return
     if not (row[0] or queries.is_over(db, workload_id)):
         return  # the workload waits for a node
-    for table in ("assignment", "replica", "version", "workload"):
+    for table in ("assignment", "replica", "version", "revision", "workload"):
         db.execute(f"DELETE FROM {table} WHERE workload_id = ?", (workload_id,))  # noqa: S608 - own table names
     effects.drop_workload(workload_id, [record.assignment_id for record in records])
 

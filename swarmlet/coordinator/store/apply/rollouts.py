@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sqlite3
 
-from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store import queries, revisions, rows
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Steer
@@ -55,6 +55,7 @@ def become(
             workload.workload_id,
         ),
     )
+    revisions.note_failure(db, workload, rollout)
     effects.workload(workload.workload_id)
     numbers = numbers_of(rollout, wanted.spec.replicas)
     for record in queries.assignments(db, workload_id=workload.workload_id, live=True):

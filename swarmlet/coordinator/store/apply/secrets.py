@@ -28,12 +28,12 @@ def set_secret(db: sqlite3.Connection, command: SetSecret, effects: Effects) -> 
         detail = f"the secret {command.name} was changed at the same moment"
         raise lost_race(detail)
     if command.update:
-        _update_users(db, Secret(command.name, command.version), command.at_ms, effects)
+        _update_users(db, Secret(command.name, command.version), command, effects)
     drop_unused(db, command.name)
     effects.touch()
 
 
-def _update_users(db: sqlite3.Connection, new: Secret, at_ms: int, effects: Effects) -> None:
+def _update_users(db: sqlite3.Connection, new: Secret, command: SetSecret, effects: Effects) -> None:
     """Give services a new version with the new value of a secret; tasks that run to an end keep theirs."""
     for workload in queries.workloads(db):
         rollout = workload.rollout
@@ -49,7 +49,7 @@ def _update_users(db: sqlite3.Connection, new: Secret, at_ms: int, effects: Effe
         ):
             continue
         request = Asked(workload.workload_id, spec, latest.env, rollout.opens_ms, rollout.reason)
-        update(db, request, at_ms, effects)
+        update(db, request, command, effects)
 
 
 def _with_secret(spec: WorkloadSpec, new: Secret) -> WorkloadSpec:

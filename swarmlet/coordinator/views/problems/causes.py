@@ -18,7 +18,8 @@ from swarmlet.model.views import NodeName
 OUTAGE_MS: Final = 300_000
 #: Most names in a sentence, and most values of a label that describe an outage.
 _NAMED: Final = 3
-_RANKS: Final = {kind: rank for rank, kind in enumerate(ProblemKind)}
+#: Lower for what is worse.
+RANKS: Final = {kind: rank for rank, kind in enumerate(ProblemKind)}
 #: The sentences for one subject and for several.
 _SENTENCES: Final = {
     ProblemKind.WORK_DOWN: ("{} is down", "{} are down"),
@@ -34,10 +35,15 @@ _SENTENCES: Final = {
 
 
 class Problem(NamedTuple):
-    """A problem with the keys of its symptoms."""
+    """A problem with its symptoms."""
 
     view: ProblemView
-    symptoms: tuple[str, ...]
+    symptoms: Sequence[Symptom]
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        """The keys of its symptoms."""
+        return tuple(one.key for one in self.symptoms)
 
 
 def problems(
@@ -59,7 +65,7 @@ def problems(
         groups[one.kind, one.cause, one.key in dismissed].append(one)
     labels = Counter(pair for node in nodes for pair in node.labels.items())
     made = [
-        Problem(_view(group, stranded, labels, dismissed.get(group[0].key)), tuple(one.key for one in group))
+        Problem(_view(group, stranded, labels, dismissed.get(group[0].key)), group)
         for group in groups.values()
     ]
     return sorted(made, key=lambda one: (bool(one.view.dismissed_by), one.view.rank, one.view.summary))
@@ -96,8 +102,8 @@ def _view(
     return ProblemView(
         problem_id=sha256_hex(group[0].key.encode())[:8],
         kind=kind,
-        rank=_RANKS[ProblemKind.WORK_DOWN if stops_work else kind],
-        is_critical=_RANKS[kind] <= _RANKS[ProblemKind.WORK_FAILED],
+        rank=RANKS[ProblemKind.WORK_DOWN if stops_work else kind],
+        is_critical=RANKS[kind] <= RANKS[ProblemKind.WORK_FAILED],
         summary=_summary(main, nodes, workloads) + (_place(nodes, labels) if is_away else ""),
         detail=main.detail,
         next_step=main.next_step,

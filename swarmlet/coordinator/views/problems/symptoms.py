@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
+from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
-from swarmlet.coordinator.views.overview import FAILED_UPDATE
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import Availability, NodeState
@@ -25,10 +24,6 @@ from swarmlet.model.workload import ends_by_itself
 START_MS: Final = 300_000
 #: Milliseconds that a running workload has to open its ports.
 LISTEN_MS: Final = 20_000
-#: The parts of a note that change while its cause lasts: lengths of time, and numbers of connections.
-_PASSING: Final = re.compile(r"\b\d+ (?:s|min|h|d)\b|\b(?:carries|has) \d+\b")
-#: The colon between a statement of four words or more and its reason; two spaces stand before a command.
-_REASON: Final = re.compile(r"((?:\S+ ){3,}?\S+): (?! )(.*)")
 _AWAY: Final = {NodeState.DOWN: ProblemKind.NODES_DOWN, NodeState.SUSPECT: ProblemKind.NODES_LATE}
 _QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
 
@@ -58,6 +53,11 @@ class Symptom(NamedTuple):
     workload: AffectedWorkload | None = None
     summary: str = ""
 
+    @property
+    def subject(self) -> str:
+        """The node or the workload that has it; a workload by its name, which a replacement keeps."""
+        return self.node.node_uid if self.node else self.workload.name if self.workload else self.key
+
 
 class Stranded(NamedTuple):
     """A workload that lacks replicas because these nodes are away."""
@@ -81,15 +81,10 @@ def of_node(node: NodeRow) -> Iterator[Symptom]:
         yield Symptom(f"node:{uid}", kind, node.reason, node.reason, node.next_step, node=node)
 
 
-def of_notes(notes: Iterable[str]) -> Iterator[Symptom]:
-    """Yield the notes of the cluster, but for those that a workload has as a symptom."""
-    for note in notes:
-        if note.startswith(FAILED_UPDATE):
-            continue
-        key = f"note:{sha256_hex(_PASSING.sub('', note).encode())[:16]}"
-        statement, _, step = note.partition("; ") if "  " in note.partition("; ")[2] else (note, "", "")
-        summary, detail = parts.groups() if (parts := _REASON.fullmatch(statement)) else (statement, "")
-        yield Symptom(key, ProblemKind.NOTE, key, detail, step, summary=summary)
+def of_note(note: Note) -> Symptom:
+    """Return a note of the cluster as a symptom."""
+    key = f"note:{sha256_hex(note.key.encode())[:16]}"
+    return Symptom(key, note.kind, key, note.detail, note.step.strip(), summary=note.summary)
 
 
 def of_addresses(
@@ -145,7 +140,12 @@ def of_workload(
         cause = detail if kind is ProblemKind.WORK_WAITS else key
         restarts = status.state is WorkloadState.STARTING and has_started  # each try has another time
         since_ms = None if restarts else status.since_ms
-        yield Symptom(key, kind, cause, detail, f"{step} {name}", since_ms, workload=workload)
+        summary = (
+            f"The update of {name} is held up" if rollout.obstacle and kind is ProblemKind.WORK_AILING else ""
+        )
+        yield Symptom(
+            key, kind, cause, detail, f"{step} {name}", since_ms, workload=workload, summary=summary
+        )
 
 
 def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:

@@ -216,6 +216,16 @@ NEEDED = {
     ("GET", "/v1/nodes/{ref}/metrics"): Role.SCRAPER,
     ("POST", "/v1/cluster/pairing"): Role.ADMIN,
     ("POST", "/v1/cluster/key"): Role.ADMIN,
+    ("POST", "/v1/cluster/api"): Role.ADMIN,
+    ("GET", "/v1/receivers"): Role.ADMIN,
+    ("PUT", "/v1/receivers/{name}"): Role.ADMIN,
+    ("DELETE", "/v1/receivers/{name}"): Role.ADMIN,
+    ("POST", "/v1/receivers/{name}/trial"): Role.ADMIN,
+    ("GET", "/v1/workloads/{ref}/versions"): Role.VIEWER,
+    ("POST", "/v1/workloads/{ref}/rollback"): Role.OPERATOR,
+    ("GET", "/v1/workloads/{ref}/file"): Role.OPERATOR,
+    ("PUT", "/v1/workloads/{ref}/file"): Role.OPERATOR,
+    ("GET", "/v1/workloads/{ref}/shell"): Role.OPERATOR,
     ("GET", "/v1/pairings"): Role.VIEWER,
     ("POST", "/v1/pairings/{ref}/approve"): Role.ADMIN,
     ("POST", "/v1/pairings/{ref}/deny"): Role.ADMIN,
@@ -314,6 +324,7 @@ NEEDED = {
 }
 #: Those that lead inside replicas, which takes a right of its own.
 INSIDE = {
+    ("GET", "/v1/workloads/{ref}/shell"),
     ("GET", "/v1/workloads/{ref}/port"),
     ("POST", "/v1/workloads/{ref}/exec"),
     ("POST", "/v1/workloads/{ref}/files"),

@@ -14,7 +14,7 @@ import time
 import aiohttp
 import pytest
 
-from swarmlet.coordinator.api.https_setup import ApiWish, open_outside
+from swarmlet.coordinator.api.https_setup import ApiPort, ApiWish
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.host.listeners import Flood
@@ -92,7 +92,9 @@ async def outside(
         nodes = Nodes()
         services = services_of(parts, nodes, QuietMesh())
         options = ApiWish(Address("127.0.0.1", port), proxies=proxies)
-        services, serving = await open_outside(options, services, None, tuple, flood or Flood())
+        serving = ApiPort(services, tuple, flood=flood or Flood())
+        await serving.open(options)
+        services = serving.services
         trust = ssl.create_default_context(cadata=services.reach().certificate)
         async with serving, aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trust)) as session:
             yield Outside(parts, nodes, services, session, f"https://127.0.0.1:{port}")

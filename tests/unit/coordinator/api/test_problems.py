@@ -172,12 +172,3 @@ async def test_why_names_a_stopped_service_of_the_application(tmp_path) -> None:
         await client.ask("POST", "/v1/workloads/db/stop", {})
         (reach,) = (await client.ask("GET", "/v1/workloads/web"))[1]["network"]["reaches"]
         assert (reach["names"], reach["why"]) == (["db"], "it is stopped")
-
-
-def test_a_note_keeps_its_key_while_time_passes_and_has_a_reason_and_a_step() -> None:
-    notes = [f"the token a1 expires in {left}; make one:  stratoswarm x" for left in ("2 min", "40 s")]
-    notes += ["the token a2 expires in 40 s", "no domain is served: the proxy is failed: no image; so"]
-    early, late, other, proxy = symptoms.of_notes(notes)
-    assert early.key == late.key != other.key
-    assert (late.summary, late.next_step) == ("the token a1 expires in 40 s", "make one:  stratoswarm x")
-    assert (proxy.summary, proxy.detail) == ("no domain is served", "the proxy is failed: no image; so")

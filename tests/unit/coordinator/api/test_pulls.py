@@ -166,7 +166,7 @@ async def test_the_cluster_pulls_at_its_times_and_tries_an_image_once(tmp_path, 
         await here.after(0)
         assert (here.questions, here.pulled.trouble) == (3, "web:latest cannot be pulled: busy")
         await here.after(0.25)
-        events = [(event.what, event.detail) for event in here.mesh.events(0, 10)]
+        events = [(event.what, event.detail) for event in here.mesh.happenings.after(0, 10)]
         assert (here.questions, events) == (4, [("pull-failed", "web: web:latest cannot be pulled: busy")])
         here.latest = THREE
         await here.after(0.25)

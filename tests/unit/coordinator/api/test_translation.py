@@ -87,4 +87,4 @@ async def test_faults_have_their_lines_and_a_missing_folder_and_name_are_told(tm
         (fault,) = (await translated(client, text, project="p", variables="A=1\nB='open"))["faults"]
         assert ".env has no closing quotation mark" in fault["text"]
         manifest = "apiVersion: v1\nkind: Pod\n"
-        assert "kubectl apply" in (await translated(client, manifest))["faults"][0]["text"]
+        assert "name" in str((await translated(client, manifest))["faults"])

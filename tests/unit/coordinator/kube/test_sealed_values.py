@@ -93,7 +93,7 @@ async def _answers(kube: Kube) -> str:
         async with far.request("POST", f"/v1/workloads/{name}/scale", kube.token, {"replicas": 1}) as answer:
             texts.append(await answer.text())
     for topic in TOPICS:
-        watched = f"{topic}:{'pi' if topic == 'node' else 'web'}" if TOPICS[topic].is_one else topic
+        watched = f"{topic}:{'pi' if topic == 'node' else 'web'}" if TOPICS[topic].has_ref else topic
         async with far.request("GET", f"/v1/stream?watch={watched}", kube.token) as answer:
             texts.append((await answer.content.readuntil(b"}\n") if answer.ok else b"").decode())
     return "\n".join(texts)

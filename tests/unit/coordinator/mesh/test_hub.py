@@ -146,7 +146,7 @@ async def test_an_event_is_told_once_for_each_key_and_not_when_too_long(tmp_path
     async for hub in lead(tmp_path):
         hub.broadcast("hello", "k")
         hub.broadcast("hello", "k")
-        assert [one.detail for one in hub.events(0, 9)] == ["hello"]
+        assert [one.detail for one in hub.happenings.after(0, 9)] == ["hello"]
         with pytest.raises(SwarmletError, match="512"):
             hub.broadcast("x" * 513, "k2")
 
@@ -156,12 +156,12 @@ async def test_without_a_mesh_states_are_told_all_the_same(tmp_path):
         hub.became("00000000-0000-0000-0000-000000000001", NodeState.DOWN, "its lease lapsed")
         hub.turn()
         assert hub.members() == {}
-        assert [one.what for one in hub.events(0, 9)] == ["down"]
+        assert [one.what for one in hub.happenings.after(0, 9)] == ["down"]
     assert not (tmp_path / "mesh.key").exists()
 
 
 async def test_each_node_that_is_not_back_after_a_restart_is_told_of(tmp_path):
     async for hub in lead(tmp_path, probe_ms=None):
         hub.changed(SuspectNodes(at_ms=1, actor="test", nodes=("a", "b"), reason="it restarted"), Result())
-        told = [(one.node_uid, one.what, one.detail) for one in hub.events(0, 9)]
+        told = [(one.node_uid, one.what, one.detail) for one in hub.happenings.after(0, 9)]
         assert told == [("a", "suspect", "it restarted"), ("b", "suspect", "it restarted")]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from swarmlet.coordinator.nodes.volume_records import volumes_command
@@ -47,7 +49,7 @@ async def test_a_backup_is_due_once_a_time_has_passed_since_the_last(tmp_path, b
         assert is_due(cluster, application_of(cluster, row), policy, now_ms) is due
 
 
-async def test_a_scheduled_backup_that_fails_is_told_and_not_tried_again_at_once(tmp_path, monkeypatch):
+async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_once(tmp_path, monkeypatch):
     async with api(tmp_path) as client:
         parts = client.parts
         await ready(client, "a")
@@ -57,15 +59,22 @@ async def test_a_scheduled_backup_that_fails_is_told_and_not_tried_again_at_once
         await parts.state_writer.apply(
             volumes_command(node, (Kept("db", 0, "data", 1, 0, 1),), parts.clock.wall_ms())
         )
-        transfers = services_of(parts, client.nodes, QuietMesh()).transfers
+        transfers, moved = services_of(parts, client.nodes, QuietMesh()).transfers, asyncio.Event()
+        transfers.jobs.start("move", "a move that hangs", ["db"], lambda _job: moved.wait())
         transfers.look()
-        (note,) = await until(transfers.notes)
-        assert "failed, and is tried again" in note
-        assert "no node lends a folder named shelf" in note
+        assert transfers.notes() == ()
+        with monkeypatch.context() as patch:
+            patch.setattr(schedule, "OVERDUE_S", -1)
+            (note,) = transfers.notes()
+        assert (note.kind, note.detail) == ("backup-missed", "it waits for another copy of volumes")
+        moved.set()
+        (note,) = await until(lambda: transfers.look() or transfers.notes())
+        assert "failed, and is tried again" in note.summary
+        assert "no node lends a folder named shelf" in note.detail
         transfers.look()
-        assert len(transfers.jobs.views()) == 1
+        assert len(transfers.jobs.views()) == 2
         monkeypatch.setattr(schedule, "_RETRY_S", 0.0)
-        await until(lambda: transfers.look() or len(transfers.jobs.views()) > 1)
+        await until(lambda: transfers.look() or len(transfers.jobs.views()) > 2)
         assert transfers.notes() == (note,)
         await deploy(client, DB)
         await until(lambda: transfers.look() or not transfers.notes())

@@ -72,7 +72,7 @@ def test_a_port_that_is_taken_fails_only_the_addresses_that_need_it(
     assert [(view.state, view.why) for view in (listed.proxy, *listed.items)] == [
         (state, why) for state in states
     ]
-    assert [*domains.warnings()] == [f"{warning}: {why}"]
+    assert [*map(str, domains.warnings())] == [f"{warning}: {why}"]
 
 
 def test_a_proxy_waits_for_a_port_that_its_node_has_not_tried_yet() -> None:
@@ -87,6 +87,6 @@ def test_the_path_of_an_ingress_without_a_pod_has_failed() -> None:
         (SHOP, "served"),
         ("ghost.lan", "failed"),
     ]
-    assert [note.partition(";")[0] for note in domains.warnings()] == [
+    assert [note.summary for note in domains.warnings()] == [
         "no pod is behind the Ingress of http://ghost.lan"
     ]

@@ -66,6 +66,9 @@ PLAIN = {
     "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
     "Step": "name command env entrypoint user never_root directory mounts pushed",
     "PairingRequest": "on",
+    "ApiPortRequest": "on address",
+    "ReceiverRequest": "url",
+    "RollbackRequest": "version",
     "ApproveRequest": "allow",
     "MintRequest": """public_key expires_s max_uses node_classes allow cidrs name_pattern endpoints force
         labels ephemeral remove_after_s""",
@@ -100,7 +103,7 @@ PLAIN = {
     "LoginRequest": "code digest",
 }
 PLAIN_QUERIES = """after all before block follow leave-volumes limit offset parts port previous prune replica
-    since size span tail verify view wait"""
+    since size span tail verify view wait people work"""
 
 
 def structs_in(*types: Any) -> set[type]:

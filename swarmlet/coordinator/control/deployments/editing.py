@@ -1,0 +1,66 @@
+"""Keeps the text that a workload was deployed from, and returns a file in which it can be changed."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import msgspec
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.roles import Role, name_of
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.store import pasted_files
+from swarmlet.coordinator.store.work_commands import KeepPastedFile
+from swarmlet.errors import invalid_request
+from swarmlet.manifests.written_file import deploy_file_of
+from swarmlet.model.pasted_file import FileView, PastedFile
+from swarmlet.model.responses import View
+
+#: Most bytes of a text that is kept.
+LONGEST: Final = 256 * 1024
+_ABOUT: Final = "pasted-file"
+
+
+async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
+    """Store a text sealed for the application of a workload, until its workloads are deleted."""
+    spec, services, data = lookup.workload(context, ref).spec, context.services, msgspec.json.encode(pasted)
+    if len(data) > LONGEST:
+        raise invalid_request(f"a text of more than {LONGEST // 1024} kB is not kept", "keep it in a file")
+    if services.group is not None:
+        await services.group.prepare(pasted_files.FORM, ())
+    name = pasted_files.name_of(spec.app, spec.name)
+    await context.writer.apply(
+        KeepPastedFile(
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
+            intent=context.intent(pasted, secret=True),
+            name=name,
+            value=services.keys.seal(data, _ABOUT, name),
+        )
+    )
+    return View()
+
+
+async def file_of(context: Context, ref: str) -> FileView:
+    """Return the kept text to its author and to administrators; else write a file that says the same.
+
+    Raises:
+        SwarmletError: ``SWL-608``: no pasted file can say it, or the sender may not read its variables.
+    """
+    row, cluster = lookup.workload(context, ref), context.services.cluster
+    name, is_admin = pasted_files.name_of(row.spec.app, row.spec.name), context.role is Role.ADMIN
+    kept = await context.reader.read(pasted_files.pasted, name)
+    if kept is not None and (is_admin or kept.actor == context.actor):
+        fields = msgspec.json.decode(context.services.keys.unseal(kept.value, _ABOUT, name))
+        return FileView(**fields, kept_by=name_of(kept.actor), kept_ms=kept.at_ms)
+    shown, hint = shown_name(cluster, row.spec), "change the files that it came from:  stratoswarm deploy"
+    if row.env is not None and not is_admin:
+        raise invalid_request(f"only administrators read the variables of {shown}", hint)
+    spec = msgspec.structs.replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
+    text = await asyncio.to_thread(deploy_file_of, spec)
+    if text is None:
+        raise invalid_request(f"{shown} has more than a pasted file can say", hint)
+    return FileView(text=text)

@@ -1,0 +1,124 @@
+"""Tells the receivers of notifications of each problem, and of its end, while the coordinator leads."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Awaitable, Iterator, Sequence
+
+from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.notifications import send
+from swarmlet.coordinator.control.problems import survey
+from swarmlet.coordinator.notifications.messages import combined
+from swarmlet.coordinator.notifications.notices import Notices
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.store import receivers
+from swarmlet.coordinator.store.commands import Notice, RecordNotices
+from swarmlet.coordinator.store.receivers import Receiver
+from swarmlet.coordinator.views.problems.causes import Problem, problems
+from swarmlet.coordinator.views.problems.symptoms import Stranded, Symptom
+from swarmlet.errors import SwarmletError
+from swarmlet.model.rollout import EXCHANGING
+
+logger = logging.getLogger(__name__)
+
+#: Seconds between two looks, and how many times as long as a look has taken in a large cluster.
+LOOK_S, _REST = 3.0, 30
+
+
+class NotificationLoop:
+    """Looks at the problems, fills the outbox, and empties it."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._context = Context.of_coordinator(services, Role.ADMIN)
+        self._receivers: Sequence[Receiver] = ()
+        self._notices: Notices | None = None
+        self._stored: dict[str, Notice] = {}
+        self._filled = asyncio.Event()
+
+    async def run(self) -> None:
+        """Go on until cancelled."""
+        clock = self._services.clock
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._keep_sending())
+            while True:
+                began = clock.boot()
+                await _logged(self.look())
+                await asyncio.sleep(min(max(LOOK_S, _REST * (clock.boot() - began)), _REST))
+
+    async def _keep_sending(self) -> None:
+        while await self._filled.wait():
+            self._filled.clear()
+            await _logged(self.send_due())
+
+    async def look(self) -> None:
+        """Add the messages that are due to the outbox, and record what was delivered."""
+        context, outbox = self._context, self._services.outbox
+        self._receivers = await context.reader.read(receivers.receivers)
+        outbox.follow([receiver.name for receiver in self._receivers])
+        if not self._receivers:
+            self._notices = None
+            return
+        if self._notices is None:
+            self._stored = await context.reader.read(receivers.notices)
+            self._notices = Notices(self._stored, context.now_ms())
+        found, nodes, dismissed = await survey(context)
+        stranded = [one for one in found if isinstance(one, Stranded)]
+
+        def part(symptoms: Sequence[Symptom]) -> Problem:
+            return problems([*symptoms, *stranded], nodes, {})[0]
+
+        current = problems(found, nodes, dismissed)
+        outbox.add(self._notices.look(current, part, set(self._changing()), context.now_ms()))
+        self._filled.set()
+        await self._record()
+
+    def _changing(self) -> Iterator[str]:
+        """Yield the names of workloads that are updated: the next version may fail too."""
+        cluster = self._services.cluster
+        for row in cluster.workloads.values():
+            if row.rollout.phase in EXCHANGING and not row.stopping:
+                yield shown_name(cluster, row.spec)
+
+    async def _record(self) -> None:
+        """Store the notices once a receiver has everything; until then a restart tells it anew."""
+        if self._notices is None or all(queue.waiting for queue in self._services.outbox.queues.values()):
+            return
+        told = dict(self._notices.told)
+        changed = tuple(notice for key, notice in told.items() if self._stored.get(key) != notice)
+        over, context = tuple(self._stored.keys() - told.keys()), self._context
+        if changed or over:
+            command = RecordNotices(at_ms=context.now_ms(), actor=context.actor, notices=changed, over=over)
+            with contextlib.suppress(SwarmletError):  # a full disk must not keep its own message back
+                await context.writer.apply(command)
+                self._stored = told
+
+    async def send_due(self) -> None:
+        """Send each receiver what waits for it, one receiver at a time; those that failed come last."""
+        queues, now_ms = self._services.outbox.queues, self._context.now_ms
+        known = [(receiver, queues[receiver.name]) for receiver in self._receivers if receiver.name in queues]
+        for receiver, queue in sorted(known, key=lambda pair: pair[1].failures):
+            if not queue.waiting or queue.due_ms > now_ms():
+                continue
+            waiting = list(queue.waiting)
+            outcome = await send(self._services, receiver, combined(waiting))
+            if outcome.sent:
+                queue.took(waiting[: outcome.sent] if outcome.failure else waiting, now_ms())
+                await self._record()
+            if outcome.failure:
+                about = {"receiver": receiver.name, "why": outcome.failure}
+                logger.warning("a notification was not delivered", extra=about)
+                queue.failed(outcome.failure, now_ms())
+
+
+async def _logged(step: Awaitable[None]) -> None:
+    """Take one step of the loop; no fault in it ends the coordinator."""
+    try:
+        await step
+    except SwarmletError as failure:
+        logger.debug("notifications wait", extra={"why": failure.what})
+    except Exception:
+        logger.exception("a step of the notifications failed")

@@ -1,0 +1,1 @@
+"""Tells receivers of each problem once, and once more when it is over."""

@@ -1,0 +1,94 @@
+"""Sends messages to one receiver with Apprise; it is the process that ``delivery.py`` starts."""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+import sys
+from collections.abc import Iterator
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+
+from swarmlet.coordinator.notifications.delivery import Job, Outcome
+from swarmlet.system.authorities import trust_system
+
+_LONGEST_REASON: Final = 300
+#: Parameters by which a URL would have Apprise read a file of this machine.
+_FILES: Final = re.compile(
+    r"[?&;]\s*(template|keyfile|subfile|pgp\w*|\w*(?:key|cert|ca)_?(?:file|path))\s*=", re.IGNORECASE
+)
+#: What libraries say of a connection, at the end of a long chain of exceptions.
+_CAUSE: Final = re.compile(
+    r"\[(?:Errno -?\d+|SSL[^\]]*)\] ([^'\"()]+)|(timed out)|\((5\d\d), b['\"]([^'\"]+)"
+)
+
+
+class _Reasons(logging.Handler):
+    """Collects why Apprise fails, which it only logs."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.said: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        text = record.getMessage()
+        if record.levelno >= logging.WARNING:
+            self.said.append(text.rstrip("."))
+        elif "Exception" in text and (cause := _CAUSE.search(text)):
+            self.said.append(" ".join(filter(None, cause.groups())).strip())
+
+
+def main() -> int:
+    """Do the job on standard input, and write a line after each step."""
+    job = msgspec.json.decode(sys.stdin.buffer.read(), type=Job)
+    trust_system()
+    for outcome in _send(job):
+        os.write(sys.stdout.fileno(), msgspec.json.encode(outcome) + b"\n")
+    return 0
+
+
+def _send(job: Job) -> Iterator[Outcome]:
+    try:
+        import apprise  # noqa: PLC0415 - an installation by pip may lack it
+    except ImportError:
+        yield Outcome(failure="Apprise is not installed:  pip install 'swarmlet[coordinator]'")
+        return
+    if named := _FILES.search(unquote(job.url)):
+        yield Outcome(failure=f"its parameter {named[1]} would read a file of the coordinator's machine")
+        return
+    logger = logging.getLogger("apprise")
+    logger.addHandler(reasons := _Reasons())
+    logger.setLevel(logging.DEBUG)
+    # Without these masks, messages have pictures that readers would fetch from Apprise's site.
+    asset = apprise.AppriseAsset(
+        app_id="StratoSwarm", app_desc="StratoSwarm", app_url="", image_url_mask="", image_url_logo="",
+        image_path_mask=False, async_mode=False,
+    )  # fmt: skip
+    receiver = apprise.Apprise.instantiate(job.url, asset)
+    if receiver is None:  # its reasons quote the URL, and nobody knows which part of a broken one is secret
+        yield Outcome(failure="Apprise cannot read the URL: its service is unknown, or a part is missing")
+        return
+    service, sender = str(receiver.service_name), apprise.Apprise(receiver, asset)
+    yield Outcome(service)
+    for sent, message in enumerate(job.messages):
+        reasons.said.clear()
+        if not sender.notify(message.body, message.title, message.tone, body_format="text"):
+            why = without_secrets(": ".join(dict.fromkeys(reasons.said)), job.url)
+            yield Outcome(service, sent, why or "it did not take it")
+            return
+        yield Outcome(service, sent + 1)
+
+
+def without_secrets(reason: str, url: str) -> str:
+    """Return a short reason without the parts of a URL that may be secret: all but a host with a dot."""
+    rest = url.partition("://")[2]
+    host = re.split(r"[/?:]", re.split(r"[/?]", rest)[0].rpartition("@")[2])[0]
+    parts = {
+        form for part in re.split(r"[/?&=:@#,]", rest) for form in (part, unquote(part)) if len(form) > 3
+    }
+    for part in sorted(parts - ({host} if "." in host else set()), key=len, reverse=True):
+        reason = reason.replace(part, "***")
+    return " ".join(reason.split("\n"))[:_LONGEST_REASON]

@@ -1,0 +1,38 @@
+"""Defines the notes of a cluster: what is wrong with no single node or workload."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from swarmlet.model.problems import ProblemKind
+
+
+class Note(NamedTuple):
+    """One note; as text it is the sentence of ``cluster status``.
+
+    Attributes:
+        key: Names its cause while that lasts, whatever numbers and reasons change.
+        summary: What is wrong.
+        detail: The reason.
+        step: What to do; two spaces stand before a command.
+        kind: The kind of its problem.
+        mark: Stands before the step in the sentence.
+    """
+
+    key: str
+    summary: str
+    detail: str = ""
+    step: str = ""
+    kind: ProblemKind = ProblemKind.NOTE
+    mark: str = ";"
+
+    def __str__(self) -> str:
+        detail, step = self.detail and f": {self.detail}", self.step and f"{self.mark} {self.step}"
+        return self.summary + detail + step
+
+
+def notes_of(source: str, sentences: Iterable[str]) -> list[Note]:
+    """Return sentences of one source as notes; what stands before a first colon names each cause."""
+    parts = (sentence.partition(": ") for sentence in sentences)
+    return [Note(f"{source}:{summary}", summary, detail) for summary, _, detail in parts]

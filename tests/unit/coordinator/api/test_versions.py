@@ -1,0 +1,191 @@
+"""Kept versions, the file of a workload, and who changed what, through the API."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import get_args
+
+import pytest
+
+from swarmlet.coordinator.mesh import work_events
+from swarmlet.coordinator.mesh.node_events import Happenings
+from swarmlet.coordinator.store import revisions
+from swarmlet.coordinator.store.audit import FREQUENT
+from swarmlet.coordinator.store.commands import AnyCommand, Prune
+from swarmlet.coordinator.store.pasted_files import pasted
+from swarmlet.coordinator.views import sentences
+from swarmlet.model.people import Granted
+from swarmlet.model.states import AssignmentState
+from tests.unit.coordinator.api.test_api import Client, api
+from tests.unit.coordinator.api.test_https_port import outside
+from tests.unit.coordinator.api.test_problems import SERVICE, replicas, summaries
+
+WEB = {**SERVICE, "name": "web"}
+
+
+async def deploy(client: Client, **fields) -> str:
+    status, made = await client.ask("POST", "/v1/deployments", {"app": "shop", "workloads": [WEB | fields]})
+    assert status == 200, made
+    return made["items"][0]["workload_id"]
+
+
+async def versions(client: Client) -> list[dict]:
+    return (await client.ask("GET", "/v1/workloads/web/versions"))[1]["items"]
+
+
+async def said(client: Client, query: str = "people=true") -> list[str]:
+    items = (await client.ask("GET", f"/v1/audit?{query}"))[1]["items"]
+    return [one["sentence"].partition(" ")[2] for one in items if one["actor"] != "test"]
+
+
+async def test_an_earlier_version_comes_back_whole_with_todays_replicas(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        workload_id = await deploy(client, env={"WORD": "first-secret"})
+        await deploy(client, env={"WORD": "second-secret"}, replicas=3)
+        await client.ask("POST", "/v1/workloads/web/restart", {})
+        assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 1}))[0] == 200
+        listed = await versions(client)
+        assert [(one["version"], one["changes"], one["is_current"]) for one in listed] == [
+            (4, ["env WORD"], True), (3, [], False), (2, ["env WORD"], False), (1, None, False),
+        ]  # fmt: skip
+        assert "secret" not in str(listed) + str(await said(client))
+        assert (await said(client))[0] == "took web back to version 1."
+        cluster = client.parts.cluster
+        assert cluster.whole_spec(workload_id).env == {"WORD": "first-secret"}
+        assert cluster.workloads[workload_id].wanted == 3
+
+
+async def test_ten_versions_are_kept(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        for number in range(14):
+            await deploy(client, command=["sleep", str(number)])
+        await client.parts.apply(Prune)
+        assert [one["version"] for one in await versions(client)] == [*range(14, 14 - revisions.MOST, -1)]
+        _, refused = await client.ask("POST", "/v1/workloads/web/rollback", {"version": 2})
+        assert "version 2 of web is not kept" in refused["error"]["what"]
+        assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 5}))[0] == 200
+
+
+async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        parts, events = client.parts, Happenings(0)
+        parts.state_writer.on_changed(partial(work_events.follow, events, parts.cluster))
+        await parts.join("pi")
+        workload_id = await deploy(client)
+        (first,) = await replicas(client, workload_id)
+        for restarts in (1, 2):
+            await parts.observe(first, AssignmentState.PREPARING, restarts=restarts, reason="exit code 9")
+            await parts.observe(first, AssignmentState.RUNNING, restarts=restarts)
+        await deploy(client, priority=5, command=["false"])
+        (second,) = await replicas(client, workload_id, version=2)
+        await parts.observe(second, AssignmentState.FAILED, reason="exit code 1", exit_code=1)
+        await parts.until(lambda: parts.cluster.workloads[workload_id].version == 1)
+        failed, good = await versions(client)
+        assert "exit code 1" in failed["failure"]
+        assert good["is_current"]
+        update, new = await said(client, f"about={workload_id}")
+        assert re.match(
+            r"deployed shop: web changes command, priority 0 to 5\. \d+ s later the update fail", update
+        )
+        assert new == "deployed shop: web is new."
+        told = [one.what for one in events.after(0, 99, with_work=True, about=workload_id)]
+        assert told == ["deployed", "restarted", "deployed", "failed", "update-failed"]
+        assert events.after(0, 99) == ()
+        await parts.until(lambda: not parts.cluster.workloads[workload_id].rollout.active)
+        assert await summaries(client) == ["The update of web failed"]
+        await deploy(client)
+        assert await summaries(client) == []
+        assert (await versions(client))[0] == failed
+
+
+async def test_what_people_do_to_work_and_devices_has_words(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await client.parts.join("pi")
+        await deploy(client)
+        steps = (
+            ("POST", "workloads/web/scale", {"replicas": 2}, "scaled web to 2 replicas."),
+            ("POST", "workloads/web/restart", {}, "restarted web."),
+            ("POST", "workloads/web/update", {"action": "pause"}, "paused the update of web."),
+            ("POST", "workloads/web/update", {"action": "revert"}, "took web back."),
+            ("POST", "workloads/web/stop", {}, "stopped web."),
+            ("PATCH", "nodes/pi/labels", {"labels": {"a": "b", "c": None}}, "labelled pi a=b, c-."),
+            ("POST", "nodes/pi/availability", {"availability": "cordoned"}, "kept new work off pi."),
+            ("PUT", "secrets/key", {"value": "eA=="}, "set the secret key."),
+        )
+        for method, path, body, words in steps:
+            assert (await client.ask(method, f"/v1/{path}", body))[0] == 200
+            assert (await said(client))[0] == words
+
+
+def test_each_command_of_users_has_words() -> None:
+    by_itself = [
+        "renew-intermediate",
+        "renew-certificate",
+        "confirm-certificate",
+        "recover-node",
+        "recall-removals",
+        "suspect-clone",
+        "found-api-authority",
+        "step-node-update",
+    ]
+    tags = {kind.__struct_config__.tag for kind in get_args(AnyCommand)}
+    assert tags - {*sentences._WORDS, *sentences._OWN, *FREQUENT, *by_itself} == {
+        "deploy",
+        "admit-node",
+        "refuse-join",
+    }
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"kind": "container", "image": "nginx:1.27", "command": [], "ports": [{"port": 80, "publish": 8081}]},
+        {"env": {"A": "yes", "B": "01", "C": "$HOME ${X}\n"}, "resources": {"cpu": 0.5, "memory_mb": 64}},
+        {
+            "health": {"http": "/up", "every_s": 2.5},
+            "port": 8000,
+            "constraints": ["room==lab"],
+            "replicas": 2,
+        },
+        {"mode": "cron", "restart": None, "schedule": "0 3 * * *", "timezone": "Europe/Berlin"},
+        {"mode": None, "restart": None},
+        {"mode": "daemon", "volumes": [{"name": "data", "path": "data"}]},
+    ],
+)
+async def test_the_file_of_a_workload_deploys_it_unchanged(tmp_path, fields) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await deploy(client, **fields)
+        status, file = await client.ask("GET", "/v1/workloads/web/file")
+        assert status == 200, file
+        _, translated = await client.ask("POST", "/v1/deployments/translation", {"text": file["text"]})
+        _, plan = await client.ask("POST", "/v1/deployments", translated["request"] | {"dry_run": True})
+        assert plan["items"][0]["change"] in {"unchanged", "adjust" if fields.get("mode", "") is None else ""}
+
+
+async def test_a_pasted_text_is_sealed_for_its_author_and_administrators_and_goes_with_its_work(
+    tmp_path,
+) -> None:
+    async with outside(tmp_path) as far:
+        ana, bob, root = [
+            await far.token(*who)
+            for who in (("ana", Granted.OPERATOR), ("bob", Granted.OPERATOR), ("eve", Granted.ADMIN))
+        ]
+
+        async def ask(method: str, path: str, token: str, body=None) -> str:
+            async with far.request(method, f"/v1/{path}", token, body) as answer:
+                return await answer.text()
+
+        await ask("POST", "workloads", ana, WEB | {"env": {"KEY": "hunter2"}})
+        await ask("PUT", "workloads/web/file", ana, {"text": "KEY: hunter2"})
+        assert ["hunter2" in await ask("GET", "workloads/web/file", who) for who in (ana, bob, root)] == [
+            1,
+            0,
+            1,
+        ]
+        assert not any(b"hunter2" in path.read_bytes() for path in tmp_path.rglob("cluster.db*"))
+        await far.parts.apply(Prune)
+        assert await far.parts.store.read(pasted, "/web")
+        await ask("POST", "workloads/web/stop", ana, {})
+        await far.parts.apply(Prune, workloads=tuple(far.parts.cluster.workloads))
+        assert await far.parts.store.read(pasted, "/web") is None
