@@ -73,7 +73,7 @@ class Live(NamedTuple):
     watched: list[Asked] | None = None
 
 
-class Shell(msgspec.Struct, frozen=True):
+class Shell(NamedTuple):
     """An answer that continues as a WebSocket with a shell in a replica (``shell.py``)."""
 
     context: Context
