@@ -89,7 +89,8 @@ class RunRow(msgspec.Struct, frozen=True, gc=False):
     command: tuple[str, ...] = ()
     image: str | None = None
     app: str = ""
-    mode: str = ""
+    mode: str | None = None
+    restart: str | None = None
 
 
 class PlaceRow(msgspec.Struct, frozen=True, gc=False):

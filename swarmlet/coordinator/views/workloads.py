@@ -33,7 +33,7 @@ from swarmlet.model.rollout import Phase, UpdateView
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
-from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
+from swarmlet.model.workload import OnPartition, WorkloadSpec
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
 _NOT_KEPT = (
@@ -179,9 +179,7 @@ def workload_row(
         reason=status.reason or _why_taken_back(workload),
         wanted=workload.wanted,
         running=status.running,
-        spec=RunRow(
-            spec.command, spec.image, spec.app, spec.mode or ("batch" if ends_by_itself(spec) else "service")
-        ),
+        spec=RunRow(spec.command, spec.image, spec.app, spec.mode, spec.restart),
         assignments=tuple(
             PlaceRow(
                 _name_of(record.node_uid, nodes),
