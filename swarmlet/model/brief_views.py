@@ -93,6 +93,12 @@ class RunRow(msgspec.Struct, frozen=True, gc=False):
     restart: str | None = None
 
 
+class UpdateRow(msgspec.Struct, frozen=True, gc=False):
+    """The phase of an update: a part of :class:`~swarmlet.model.views.UpdateView`."""
+
+    phase: str
+
+
 class PlaceRow(msgspec.Struct, frozen=True, gc=False):
     """The node of a replica: a part of :class:`~swarmlet.model.views.AssignmentView`."""
 
@@ -126,8 +132,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     assignments: tuple[PlaceRow, ...]
     succeeded: int = 0
     down: bool = False
-    #: Whether replicas may run another version than ``spec``.
-    updating: bool = False
+    #: Set while replicas may run another version than ``spec``.
+    update: UpdateRow | UnsetType | None = UNSET
     links: tuple[Link, ...] = ()
 
 

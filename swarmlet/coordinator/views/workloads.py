@@ -24,7 +24,7 @@ from swarmlet.coordinator.state.workload_status import (
     is_seeking,
     workload_status,
 )
-from swarmlet.model.brief_views import PlaceRow, RunRow, WorkloadRow
+from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
@@ -191,7 +191,7 @@ def workload_row(
         ),
         succeeded=status.succeeded,
         down=status.is_down,
-        updating=workload.rollout.phase is not Phase.SETTLED,
+        update=UNSET if workload.rollout.phase is Phase.SETTLED else UpdateRow(workload.rollout.phase),
     )
 
 

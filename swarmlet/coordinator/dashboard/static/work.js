@@ -16,7 +16,7 @@ export function stateOf(one) {
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
   if (one.state !== "running") return one.state;
   if (lacks && one.running < one.wanted) return "ailing";
-  if (one.updating || (one.update && one.update.phase !== "settled")) return "updating";
+  if (one.update && one.update.phase !== "settled") return "updating";
   return one.wanted ? "running" : "idle";
 }
 
