@@ -117,6 +117,7 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if isinstance(answer, Live):
             with whole.watches.held(access.actor):
                 return await live.answer(request, answer, boards)
+        assert not isinstance(answer, live.Shell)  # noqa: S101 - its route has an endpoint of its own
         with whole.watches.held(access.actor) if call.query.flag("follow") else contextlib.nullcontext():
             return await stream(request, answer, whole.stopping)
 
