@@ -239,15 +239,26 @@ def _settings(image: str, mounts: Sequence[Mount], *, writes: bool) -> dict[str,
 
 def _import_image(engine: str, name: str) -> str:
     """Return the id of a new image of the copier; ``name`` makes it another than that of other copiers."""
-    target = f"/images/create?fromSrc=-&message={quote(name)}"
-    lines = _ask(engine, "POST", target, copier_image().archive()).strip().splitlines()
+    # By Docker's route, Podman would leave each archive in /var/tmp.
+    route = "/v4.0.0/libpod/images/import?" if _is_podman(engine) else "/images/create?fromSrc=-&"
+    lines = (
+        _ask(engine, "POST", f"{route}message={quote(name)}", copier_image().archive()).strip().splitlines()
+    )
     try:
         last = msgspec.json.decode(lines[-1], type=dict[str, Any])
     except (IndexError, msgspec.MsgspecError, UnicodeDecodeError):
         last = {}
-    if last.get("error") or not last.get("status"):
+    image = last.get("status") or last.get("Id")
+    if last.get("error") or not image:
         raise OSError(0, str(last.get("error") or "the engine does not take its image"))
-    return str(last["status"])
+    return str(image)
+
+
+def _is_podman(engine: str) -> bool:
+    with contextlib.closing(EngineConnection(engine, _CALL_S)) as connection:
+        connection.request("GET", "/_ping")
+        with connection.getresponse() as answer:
+            return "Libpod-Api-Version" in answer.headers
 
 
 def _attach(connection: socket.socket, output: IO[bytes], engine: str, container: str) -> None:

@@ -12,6 +12,7 @@ import ctypes
 import json
 import os
 import resource
+import secrets
 import shlex
 import shutil
 import socket
@@ -28,8 +29,9 @@ import pytest
 from tests.fakes.images import build_program, image_tar, shell_tar
 
 START_S = 60.0
-#: Who a rootless engine runs as, and the users it may give to containers.
-UID = 12345
+#: Who a rootless engine runs as, and the users it may give to containers. The kernel gives each user 200
+#: keys, of which every container takes one, so no two runs or workers share a user.
+UID = 20_000 + secrets.randbelow(20_000)
 _USERS = "rootless:200000:65536\n"
 #: A ``/usr`` with today's engines.
 _USR = os.environ.get("ENGINES_USR")
@@ -160,6 +162,9 @@ def podman(made: Cell, *, rootless: bool = False) -> Path:
         f'[network]\nnetwork_config_dir = "{place}/home/networks"\n'
     )
     env = f"env CONTAINERS_CONF={place}/containers.conf XDG_RUNTIME_DIR={place}/run HOME={place}/home"
+    env += f" TMPDIR={place}/tmp"  # it leaves what tests import, by default in /var/tmp
+    (place / "tmp").mkdir()
+    (place / "tmp").chmod(0o1777)
     (place / "run").mkdir(mode=0o700)
     (place / "home").mkdir()
     where = place / "podman.sock"
@@ -168,7 +173,7 @@ def podman(made: Cell, *, rootless: bool = False) -> Path:
         where = place / "run" / "podman.sock"
         service = f"system service --time 0 unix://{where}"
         made.start(_become(place) + f"exec {env} setpriv --reuid {UID} --regid {UID} --clear-groups "
-                   f"podman --storage-driver vfs {service}")  # fmt: skip
+                   f"podman {service}")  # fmt: skip
     else:
         made.start(f"exec {env} podman --root {place}/root --runroot {place}/r --tmpdir {place}/t {service}")
     return where

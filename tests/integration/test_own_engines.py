@@ -226,6 +226,7 @@ def test_podman_begins_volumes_with_folders_and_has_files_in_volumes(
     files = (sent.file("data/conf", b"level=1"), sent.file("web/deep/conf", b"level=2"))
     places = ("/web/deep/page", "/web/deep/new", "/web/new", "/data/new", "/data/conf")
     words = ("read", "/web/deep/page", "read", "/data/conf", "read", "/web/deep/conf")
+    temporary = {*(cell.place / "tmp").glob("*.tar*")}
 
     async def run() -> None:
         async with workload_node(tmp_path / "data", engine=str(socket)) as node:
@@ -245,3 +246,4 @@ def test_podman_begins_volumes_with_folders_and_has_files_in_volumes(
             await node.until_state(State.STOPPED)
 
     asyncio.run(run())
+    assert {*(cell.place / "tmp").glob("*.tar*")} == temporary, "the image of a copier was left behind"
