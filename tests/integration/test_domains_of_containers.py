@@ -10,6 +10,7 @@ import docker
 import pytest
 
 from tests.fakes.images import remove_image
+from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration.harness import World, eventually
 from tests.integration.internet import Visitor, caddy, caddy_image
 from tests.integration.registries import registry
@@ -49,10 +50,13 @@ def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
                 return [visitor.ask(f"https://{name}").body for name in ("shop.home.arpa", "alone.internal")]
             return []
 
-        eventually(lambda: answers("left") == [b"left", b"right"], "both domains")
+        def until_served(node: str, what: str) -> None:
+            eventually(lambda: answers(node) == [b"left", b"right"], what, MANY_CONTAINERS_S)
+
+        until_served("left", "both domains")
         home.left.kill()
         home.device("left")
-        eventually(lambda: answers("left") == [b"left", b"right"], "both domains under the next agent")
+        until_served("left", "both domains under the next agent")
         assert home.stratoswarm("port-forward", "domains", "0:2019").returncode
 
         moved = home.stratoswarm("domains", "on", "right", timeout_s=200)
@@ -60,7 +64,7 @@ def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
         assert "on right port 80 is closed to the agent's user" in moved.stderr
         allow = ["sysctl", "-qw", "net.ipv4.ip_unprivileged_port_start=80"]
         subprocess.run(home.host("right").command(allow), check=True)
-        eventually(lambda: answers("right") == [b"left", b"right"], "both domains, by the same authority")
+        until_served("right", "both domains, by the same authority")
         home.stratoswarm_ok("stop", "web", "alone", "domains")
 
 

@@ -24,9 +24,8 @@ from swarmlet.model.workload import Assignment, Observation
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.supervisor import Settings, Supervisor
-from tests.fakes.waiting import until
+from tests.fakes.waiting import DEADLINE_S, MANY_CONTAINERS_S, until
 
-DEADLINE_S = 30.0
 NO_LIMITS = Limits()
 
 
@@ -54,6 +53,7 @@ class WorkloadNode:
             clock=SystemClock(),
         )
         self._generation = 0
+        self._deadline_s = MANY_CONTAINERS_S if engine.startswith("/") else DEADLINE_S
 
     async def run(self, *assignments: Assignment) -> None:
         """Make exactly these the desired state."""
@@ -64,14 +64,14 @@ class WorkloadNode:
         found = [one for one in self.supervisor.observations() if one.assignment_id == name]
         return found[-1] if found else None
 
-    async def until(self, condition: Callable[[], object], what: str, deadline_s: float = DEADLINE_S) -> None:
+    async def until(self, condition: Callable[[], object], what: str, deadline_s: float = 0) -> None:
         try:
-            await until(condition, what, deadline_s)
+            await until(condition, what, deadline_s or self._deadline_s)
         except AssertionError as late:
             raise AssertionError(f"{late}; seen: {self.supervisor.observations()}") from None
 
     async def until_state(
-        self, state: AssignmentState, name: str = "w.0.1", deadline_s: float = DEADLINE_S
+        self, state: AssignmentState, name: str = "w.0.1", deadline_s: float = 0
     ) -> Observation:
         def there() -> bool:
             one = self.seen(name)
@@ -89,7 +89,7 @@ class WorkloadNode:
     async def until_said(self, words: str, name: str = "w.0.1") -> str:
         text = ""
         try:
-            async with asyncio.timeout(DEADLINE_S):
+            async with asyncio.timeout(self._deadline_s):
                 while words not in (text := await self.output(name)):
                     await asyncio.sleep(0.005)
         except TimeoutError:
