@@ -120,9 +120,12 @@ class Boards:
         self._boards.pop(key, None)
 
 
-async def opened(
-    request: web.Request, other_way: str = ", or name topics by  ?watch="
-) -> web.WebSocketResponse:
+def no_websocket(other_way: str) -> SwarmletError:
+    """Return the error for a request that is no WebSocket; ``other_way`` ends its advice."""
+    return invalid_request("this route is a WebSocket", f"connect with a WebSocket client{other_way}")
+
+
+async def opened(request: web.Request) -> web.WebSocketResponse:
     """Return the WebSocket of a request.
 
     Raises:
@@ -130,7 +133,7 @@ async def opened(
     """
     page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST)
     if not page.can_prepare(request):
-        raise invalid_request("this route is a WebSocket", f"connect with a WebSocket client{other_way}")
+        raise no_websocket(", or name topics by  ?watch=")
     await page.prepare(request)
     return page
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
 from http import HTTPStatus
 from typing import Any
@@ -24,7 +24,7 @@ from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, Route
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
-from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.authentication import Authenticator
@@ -40,6 +40,8 @@ from swarmlet.model.coordinator_paths import KUBERNETES
 MAX_BODY = 1024 * 1024
 #: Seconds for requests under way when the coordinator stops.
 SHUTDOWN_S = 2.0
+
+_Serve = Callable[[Access, web.WebSocketResponse], Awaitable[None]]
 
 logger = logging.getLogger(__name__)
 
@@ -61,11 +63,7 @@ def application(
     app = web.Application(client_max_size=MAX_BODY, middlewares=[_with_catalogue_errors, *middlewares])
     boards, sections = Boards(), Sections(services)
     for route in (*ROUTES, *more):
-        is_shell = route.response is live.Shell
-        endpoint = (
-            partial(_shell, route, sections, gate) if is_shell else _endpoint(route, sections, boards, gate)
-        )
-        app.router.add_route(route.method, route.path, endpoint)
+        app.router.add_route(route.method, route.path, _endpoint(route, sections, boards, gate))
     app.router.add_route("*", KUBERNETES + "/{rest:.*}", partial(_kubernetes, sections, gate))
     return app
 
@@ -100,12 +98,14 @@ async def served(services: Services, path: str) -> AsyncIterator[None]:
 
 
 def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authenticator | None) -> Any:
-    whole = sections.whole
+    whole, watch = sections.whole, partial(_watch, route, sections, boards)
 
     async def endpoint(request: web.Request) -> web.StreamResponse:
         access = local_user(request) if gate is None else gate.greet(request)
-        if gate is not None and access.is_unproven and route.handler is live.stream and not request.query:
-            return await greeted(request, gate)
+        if route.response is live.Shell and "Upgrade" in request.headers:
+            return await _admitted(request, gate, access, partial(_shell, route, sections, request))
+        if gate is not None and access.is_unproven and route.response is Live and not request.query:
+            return await _admitted(request, gate, access, partial(watch, request))
         call = await authorized_call(route, sections, request, access)
         if whole.group is not None:
             await whole.store.confirm()
@@ -117,60 +117,63 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
         if isinstance(answer, Live):
             with whole.watches.held(access.actor):
                 return await live.answer(request, answer, boards)
-        assert not isinstance(answer, live.Shell)  # noqa: S101 - its route has an endpoint of its own
+        if isinstance(answer, live.Shell):
+            raise live.no_websocket(", or use  stratoswarm exec")
         with whole.watches.held(access.actor) if call.query.flag("follow") else contextlib.nullcontext():
             return await stream(request, answer, whole.stopping)
-
-    async def greeted(request: web.Request, gate: Authenticator) -> web.StreamResponse:
-        page = await live.opened(request)
-        access = await live.introduced(page, partial(gate.admit, request))
-        if access is None:
-            return page
-        if access.refusal(route.role, part=route.part) is not None:
-            await page.close(code=4403, message=b"the role is not enough")
-            return page
-        return await _converse(
-            page, (await authorized_call(route, sections, request, access)).context, boards
-        )
 
     return endpoint
 
 
-async def _shell(
-    route: Route, sections: Sections, gate: Authenticator | None, request: web.Request
+async def _admitted(
+    request: web.Request, gate: Authenticator | None, access: Access, serve: _Serve
 ) -> web.StreamResponse:
-    """Serve a shell; a refusal is a message too, since browsers hide the answer to an upgrade."""
-    from swarmlet.coordinator.api import shell  # noqa: PLC0415 - when somebody opens one
-
-    access = local_user(request) if gate is None else gate.greet(request)
-    if "Upgrade" not in request.headers:
-        await live.shell(await authorized_call(route, sections, request, access))
-    page = await live.opened(request, ", or use  stratoswarm exec")
+    """Open a WebSocket and serve it; a browser sends no header, so its first message is its token."""
+    page = await live.opened(request)
     proven: Access | None = access
     if gate is not None and access.is_unproven:
         proven = await live.introduced(page, partial(gate.admit, request))
-    if proven is None:
-        return page
+    if proven is not None:
+        await serve(proven, page)
+    return page
+
+
+async def _shell(
+    route: Route, sections: Sections, request: web.Request, access: Access, page: web.WebSocketResponse
+) -> None:
+    """Serve a shell; a refusal is a message too, since browsers hide the answer to an upgrade."""
+    from swarmlet.coordinator.api import shell  # noqa: PLC0415 - when somebody opens one
+
     with contextlib.suppress(ConnectionError):
         try:
-            call = await authorized_call(route, sections, request, proven)
-            with sections.whole.watches.held(proven.actor):
+            call = await authorized_call(route, sections, request, access)
+            with sections.whole.watches.held(access.actor):
                 await shell.converse(page, await live.shell(call))
         except SwarmletError as failure:
             await page.send_str(answers.body_of(failure).decode())
     await page.close()
-    return page
 
 
-async def _converse(page: web.WebSocketResponse, context: Context, boards: Boards) -> web.StreamResponse:
-    """Serve a page whose WebSocket is open already; close it if there are too many watches."""
+async def _watch(  # noqa: PLR0913, PLR0917 - three of the route, three of the request
+    route: Route,
+    sections: Sections,
+    boards: Boards,
+    request: web.Request,
+    access: Access,
+    page: web.WebSocketResponse,
+) -> None:
+    """Serve the topics of a page; close it if its role is not enough, or there are too many watches."""
+    if access.refusal(route.role, part=route.part) is not None:
+        await page.close(code=4403, message=b"the role is not enough")
+        return
+    context = (await authorized_call(route, sections, request, access)).context
     with contextlib.ExitStack() as stack:
         try:
             stack.enter_context(context.services.watches.held(context.actor))
         except SwarmletError:
             await page.close(code=4429, message=b"too many watches")
-            return page
-        return await live.converse(page, context, boards)
+        else:
+            await live.converse(page, context, boards)
 
 
 @web.middleware
