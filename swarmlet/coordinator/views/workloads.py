@@ -151,7 +151,7 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         for number in workload.numbers
     )
     return UpdateView(
-        phase=Phase.PAUSED if next_version else rollout.phase,
+        phase=_phase_of(cluster, workload),
         version=target.version,
         updated=updated,
         wanted=workload.wanted,
@@ -163,6 +163,11 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         obstacle=rollout.obstacle if rollout.active else None,
         why=rollout.why if rollout.active else "",
     )
+
+
+def _phase_of(cluster: ClusterState, workload: WorkloadRecord) -> Phase:
+    """Return the phase of an update; a version that waits for its window counts as paused."""
+    return Phase.PAUSED if cluster.next_version(workload.workload_id) else workload.rollout.phase
 
 
 def workload_row(
@@ -191,7 +196,7 @@ def workload_row(
         ),
         succeeded=status.succeeded,
         down=status.is_down,
-        update=UNSET if workload.rollout.phase is Phase.SETTLED else UpdateRow(workload.rollout.phase),
+        update=UNSET if (phase := _phase_of(cluster, workload)) is Phase.SETTLED else UpdateRow(phase),
     )
 
 

@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.scheduling.updates.update_window import advance, begin, wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.views.workloads import update_view
+from swarmlet.coordinator.views.workloads import current_status, update_view, workload_row
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.deployment_view import Change
@@ -101,6 +101,8 @@ def test_what_waits_is_shown_beside_what_runs(cluster: ClusterState) -> None:
     assert shown is not None
     assert (shown.phase, shown.version, shown.updated, shown.good) == (Phase.PAUSED, 2, 0, 1)
     assert (shown.opens_ms, shown.reason) == (MONDAY_MS, "waits")
+    row = cluster.workloads["till"]
+    assert workload_row(cluster, row, current_status(cluster, row)).update.phase is Phase.PAUSED
 
 
 @pytest.mark.parametrize(
