@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -16,7 +16,6 @@ from swarmlet.client.transport import AWAY, Joined
 from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.model.backups import (
     INTERRUPTED,
-    VOLUMES,
     MoveRequest,
     RestorePlan,
     RestoreRequest,
@@ -26,8 +25,7 @@ from swarmlet.model.sizes import amount
 
 if TYPE_CHECKING:
     from swarmlet.transfer.channel import Channel
-    from swarmlet.transfer.messages import Tree
-    from swarmlet.transfer.tree_reader import Item
+    from swarmlet.transfer.restore_sender import Source
 
 #: Seconds for which a transfer waits for a connection, between two tries, and between two lines of progress.
 _PATIENCE_S, _RETRY_S, _PROGRESS_S = 300.0, 1.0, 5.0
@@ -120,14 +118,6 @@ def begin_move(api: Api, node: str, workload: str = "", replica: int | None = No
         return None
 
 
-class Source(NamedTuple):
-    """A volume of a restore: its tree, about its bytes, and a function that reads its entries."""
-
-    tree: Tree
-    size: int
-    items: Callable[[], Iterable[Item]]
-
-
 def plan_restore(
     api: Api, request: RestoreRequest, over_data: str | Callable[[Mapping[str, str]], str]
 ) -> RestorePlan:
@@ -148,31 +138,11 @@ def send_volumes(
     api: Api, reporter: Reporter, plan: RestorePlan, sources: Sequence[Source], *, ahead: bool = False
 ) -> None:
     """Send volumes to their nodes; with ``ahead`` only their content, as they are still in use."""
-    by_node: dict[str, list[Source]] = {}
-    for source in sources:
-        if source.tree.name in plan.nodes:
-            by_node.setdefault(plan.nodes[source.tree.name], []).append(source)
-    for node, on_node in by_node.items():
+    from swarmlet.transfer.restore_sender import by_node, send_sources  # noqa: PLC0415 - as above
+
+    for node, on_node in by_node(plan, sources).items():
         connect, progress = partial(api.volumes.receive, node, plan.name), Progress(f"to {node}", reporter)
-        converse(connect, reporter, _sending(on_node, progress, ahead=ahead))
-
-
-def _sending(sources: Sequence[Source], progress: Progress, *, ahead: bool) -> Callable[[Channel], None]:
-    from swarmlet.transfer.sender import Sender  # noqa: PLC0415 - as above
-
-    size = sum(source.size for source in sources)
-
-    def send(channel: Channel) -> None:
-        sender = Sender(channel, VOLUMES, on_read=lambda read: progress(read, size))
-        sender.begin_pass(size)
-        for source in sources:
-            if ahead:
-                sender.send_ahead(source.items())
-            else:
-                sender.send_tree(source.tree, source.items())
-        sender.finish(whole=not ahead)
-
-    return send
+        converse(connect, reporter, partial(send_sources, on_node, progress, ahead=ahead))
 
 
 def finish_restore(api: Api, reporter: Reporter, request: RestoreRequest, plan: RestorePlan) -> TransferView:

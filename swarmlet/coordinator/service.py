@@ -273,7 +273,7 @@ class Coordinator:
         self._housekeeping = Housekeeping(store, state_writer, cluster, clock, clock.proven_ms, self._content)
         self._sweep = EphemeralSweep(store, state_writer, cluster, registry, clock, clock.proven_ms)
         steps = Steps(cluster, self._members, state_writer, store, self._content, clock, self._planning.wake)
-        self._transfers = Transfers(steps, tasks)
+        self._transfers = Transfers(steps, tasks, config.directory / coordinator_paths.RESTORING)
         self._node_updates = NodeUpdates(
             UpdateParts(
                 cluster, self._members, state_writer, store, self._content, clock, tasks, hub.update_event,

@@ -242,6 +242,12 @@ class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
     folder: str
 
 
+class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
+    """The newest backups in a lent ``folder``; the answer is the bytes of each by its name."""
+
+    folder: str
+
+
 class MarkTarget(StreamTarget, frozen=True, tag="mark"):
     """Records the last backup of some replicas' volumes, and a use of unused ones; answers as ``volumes``."""
 
@@ -251,7 +257,9 @@ class MarkTarget(StreamTarget, frozen=True, tag="mark"):
 
 
 #: Targets that copy volumes.
-TransferTarget = ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | FetchTarget | MarkTarget
+TransferTarget = (
+    ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | FetchTarget | BackupsTarget | MarkTarget
+)
 #: Targets in one replica, and those that concern all workloads of a node.
 ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget
 NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget | OutputsTarget

@@ -70,6 +70,31 @@ class FetchRequest(msgspec.Struct, frozen=True, kw_only=True):
     node: Annotated[Name, limits(flag="--node")] = ""
 
 
+class FolderRestoreRequest(FetchRequest, frozen=True, kw_only=True):
+    """``POST /v1/backups/{ref}/restore``: restore a backup of a lent folder, on the node ``to`` if named.
+
+    Data that is there is refused, unless ``replace``.
+    """
+
+    to: Annotated[Name, limits(flag="--to")] = ""
+    replace: Annotated[bool, limits(flag="--replace")] = False
+
+
+class BackupView(msgspec.Struct, frozen=True, kw_only=True):
+    """A file in a lent folder that has the ``name`` of a backup of the application ``app``."""
+
+    name: str
+    app: str
+    made_ms: int
+    size: int
+
+
+class BackupList(View, frozen=True, kw_only=True):
+    """The backups in a lent folder, the newest first; at most 2,000."""
+
+    items: tuple[BackupView, ...]
+
+
 class MoveRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/moves``: move ``workload``, an application or one ``replica``, to ``node`` with its volumes.
 

@@ -23,6 +23,8 @@ PROGRAMS = "programs"
 LOGS = "logs"
 #: The measurements of nodes of the last week.
 HISTORY = "history"
+#: The backup of volumes that passes through the coordinator during a restore.
+RESTORING = "restoring"
 #: The reason why the coordinator of a data directory ended for good.
 ENDED = "ended.json"
 LOCK = "coordinator.lock"

@@ -101,6 +101,9 @@ TRANSFERS: Final = "transfers"
 #: Copies holes, extended attributes and fractions of seconds too, and tells what it cannot keep.
 EXACT_COPIES: Final = "exact-copies"
 
+#: Lists the backups in a lent folder.
+BACKUP_LISTS: Final = "backup-lists"
+
 #: Fetches an image on request.
 FETCHES: Final = "fetches"
 
@@ -323,6 +326,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(VOLUMES, "volumes", lambda spec: bool(spec.volumes)),
     Feature(TRANSFERS, "way to copy volumes", _none),
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
+    Feature(BACKUP_LISTS, "way to list backups", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
     Feature(LISTINGS, "way to keep deployed files as they are on their disk", _has_listings),

@@ -34,8 +34,8 @@ expect.set_options(timeout=30_000)
 PAGES = (
     "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "run/file", "events",
     "events/changes", "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
-    "storage", "storage/images", "storage/secrets", "events/notifications", "coordinators/updates",
-    "shell/talker",
+    "storage", "storage/backups", "storage/images", "storage/secrets", "events/notifications",
+    "coordinators/updates", "shell/talker",
 )  # fmt: skip
 #: Where the coordinator answers other machines.
 API = f"127.0.0.1:{free_port()}"
@@ -712,7 +712,7 @@ def test_a_secret_is_set_and_removed(world: World, tab: Tab) -> None:
     expect(page.get_by_role("row", name=re.compile("^spare"))).to_have_count(0)
 
 
-def test_a_volume_is_backed_up_moved_and_removed(world: World, tab: Tab) -> None:
+def test_a_volume_is_backed_up_moved_removed_and_restored(world: World, tab: Tab) -> None:
     (folder := world.directory / "lent").mkdir(mode=0o777)
     folder.chmod(0o777)
     world.device("nas", token=world.token(), SWARM_FOLDERS=f"backups={folder}")
@@ -735,7 +735,19 @@ def test_a_volume_is_backed_up_moved_and_removed(world: World, tab: Tab) -> None
     button(page, "Remove data of db on nas ...")
     button(page, "Remove data of db on nas")
     expect(page.get_by_text("No app has a volume yet")).to_be_visible()
-    world.stratoswarm_ok("nodes", "rm", "nas")
+
+    page.get_by_role("link", name="Backups").click()
+    for is_over_data in (False, True):
+        page.get_by_role("button", name=re.compile("^Restore db of")).click()
+        expect(page.get_by_text("What it has now on nas is destroyed")).to_have_count(int(is_over_data))
+        assert tab.findings() == []
+        page.get_by_label("On the device").select_option("nas")
+        button(page, "Restore db")
+        expect(page.get_by_text("the volumes are in place")).to_have_count(1 + is_over_data)
+        (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
+        eventually(lambda file=file: file.read_text() == "kept\n" * 2, "one start on the data of the backup")
+    world.stratoswarm_ok("stop", "db")
+    world.stratoswarm_ok("nodes", "rm", "nas", "--leave-volumes")
 
 
 def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:

@@ -165,6 +165,12 @@ def application(world: World, tab: Tab, received: list) -> None:
     button(page, "Go back to version 1")
     eventually(lambda: world.workload("photos%2Fweb")["version"] == 3, "the way back")
     shows("Holidays 3")
+    tab.open("storage/backups").get_by_role("button", name=re.compile("^Restore photos of")).click()
+    look(tab, "restore")
+    button(page, "Restore photos")
+    expect(page.get_by_text("the volumes are in place")).to_be_visible(timeout=120_000)
+    tab.open(web)
+    shows("Winter 3")  # the version and the count of the backup, and one start
     page.get_by_role("link", name="Edit").click()
     expect(page.get_by_role("button", name="Deploy")).to_be_visible()
     deploy(COMPOSE.replace("photos:1", "photos:2"))
@@ -174,7 +180,7 @@ def application(world: World, tab: Tab, received: list) -> None:
     eventually(lambda: any("The update of" in one.text for one in received), "the message")
     print(f"a failed update: shown after {shown:.1f} s, received after {time.monotonic() - began:.1f} s")
     page.get_by_role("link", name="What it wrote").click()
-    expect(page.get_by_role("region", name="What version 4 wrote")).to_contain_text(
+    expect(page.get_by_role("region", name="What version 5 wrote")).to_contain_text(
         "cannot open the database"
     )
     page.get_by_role("link", name="Shell", exact=True).click()

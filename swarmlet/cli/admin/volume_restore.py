@@ -9,9 +9,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
-import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -25,13 +23,8 @@ from swarmlet.client.api import Api
 from swarmlet.client.deploy.plan import own_node
 from swarmlet.client.uploads import Local, bring
 from swarmlet.client.wait import is_over
-from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, usage_error
 from swarmlet.model.backups import (
-    APPLICATION,
-    CONTENT,
-    DEPLOYMENT,
-    IDENTITIES,
-    IMAGES,
     FetchRequest,
     RestorePlan,
     RestoreRequest,
@@ -44,14 +37,12 @@ from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import File
 from swarmlet.transfer.archive import Archive, check_archive
+from swarmlet.transfer.backup_description import image_warnings, read_description, uploads_of
 from swarmlet.transfer.backup_fetch import write_backup
-from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.restore_sender import Source, left_out
 from swarmlet.transfer.staging import staging
 
 _OVER_DATA = "--replace  puts the backup in its place;  --as NAME  restores it beside that"
-#: The slashes in ``volumes/WORKLOAD/REPLICA/NAME``.
-_TREE_DEPTH = 3
-_Value = TypeVar("_Value")
 
 
 def add_restore(parser: Parser) -> None:
@@ -93,14 +84,10 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if args.node and not args.folder:
         raise usage_error("--node names the node that lends a folder", f"--to {args.node}  restores on it")
     with _fetched(args, api, render) if args.folder else _opened(args.file) as (file, backup):
-        manifest = backup.manifest
-        trees = [tree.name for tree in manifest.trees if tree.name != APPLICATION]
-        if odd := next((tree for tree in trees if tree.count("/") != _TREE_DEPTH), None):
-            raise error(Code.VOLUME_BACKUP_DAMAGED, path=file, detail=f"{odd[:200]!r} is no name of a volume")
+        manifest, (volumes, deployment, images, identities) = backup.manifest, read_description(backup, file)
+        trees = [tree.name for tree in volumes]
         chosen = _chosen(trees, args.only, manifest.name)
-        deployment = _read(backup, DEPLOYMENT, DeployRequest, file)
         deployment = _for_own_node(api, render, deployment)
-        images = _read(backup, IMAGES, dict[str, str], file)
         is_copy = args.name not in {None, manifest.name}
         if is_copy:
             for sentence in differences_of_copy(deployment):
@@ -109,12 +96,8 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             deployment, images = as_copy(deployment, args.name, own), {own[one]: images[one] for one in own}
         only_workload = args.name if is_copy and not deployment.app else ""
         sources = [
-            transfers.Source(
-                Tree(_tree_of(tree.name, only_workload), tree.in_engine, tree.held),
-                tree.size,
-                partial(backup.items, tree.name),
-            )
-            for tree in manifest.trees
+            Source.of_backup(backup, tree, _tree_of(tree.name, only_workload))
+            for tree in volumes
             if tree.name in chosen
         ]
         request = RestoreRequest(
@@ -123,7 +106,7 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             node=args.to,
             replace=args.replace,
             only=bool(args.only),
-            identities=_identities(backup, file, only_workload) or UNSET,
+            identities={only_workload or name: identity for name, identity in identities.items()} or UNSET,
         )
         render.say(f"{file} is whole: {manifest.name} as of {instant(manifest.made_ms)}")
         request, plan = _planned(api, render, request, partial(_advice, args, file, trees), is_copy=is_copy)
@@ -134,7 +117,8 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         images = _images_to_name(api, render, images, keeps_present=bool(args.only))
         if args.dry_run:
             return Exit.DONE
-        _bring_content(api, backup)
+        for digest, size, read in uploads_of(backup):
+            bring(api, Local(File(path=digest, digest=digest, size=size), digest, read))
         transfers.send_volumes(api, render, plan, sources)
         for name, digest in images.items():
             api.images.push(ImageRequest(name=name, digest=digest))
@@ -252,14 +236,6 @@ def _refuse_other_application(api: Api, request: RestoreRequest) -> None:
         raise usage_error(detail, f"give the copy a name of its own:  --as {name[:50]}-copy")
 
 
-def _identities(backup: Archive, file: str, only_workload: str) -> dict[str, str]:
-    """Return the identity of each image that ran by its tag alone; the first format has none."""
-    if not any(_content(backup, IDENTITIES)):
-        return {}
-    identities = _read(backup, IDENTITIES, dict[str, str], file)
-    return {only_workload or name: identity for name, identity in identities.items()}
-
-
 def _tree_of(tree: str, workload: str) -> str:
     """Return a tree as that of another workload, if one is named."""
     first, own, rest = tree.split("/", 2)
@@ -274,30 +250,9 @@ def _images_to_name(
     named = {
         name: digest for name, digest in images.items() if not (keeps_present and short_name(name) in present)
     }
-    for name, digest in named.items():
-        if present.get(short_name(name), digest) != digest:
-            render.warn(
-                f"{name} will mean the image of the backup again, for the whole cluster;"
-                f"  stratoswarm image push {name}  brings a newer one back"
-            )
+    for warning in image_warnings(named, present):
+        render.warn(warning)
     return named
-
-
-def _content(backup: Archive, path: str) -> Iterator[bytes]:
-    """Yield the content of a file that says how the application is deployed."""
-    for item in backup.items(APPLICATION) if APPLICATION in backup.offsets else ():
-        if item.entry.path == path.encode() and item.content is not None:
-            yield from item.content()
-            return
-
-
-def _read(backup: Archive, path: str, kind: type[_Value], file: str) -> _Value:
-    try:
-        return msgspec.json.decode(b"".join(_content(backup, path)), type=kind)
-    except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        raise error(
-            Code.VOLUME_BACKUP_DAMAGED, path=file, detail=f"its {path} cannot be read ({failure})"
-        ) from None
 
 
 def _planned(
@@ -319,19 +274,9 @@ def _planned(
     return request, transfers.plan_restore(api, request, advice)
 
 
-def _say_place(render: Renderer, source: transfers.Source, plan: RestorePlan) -> None:
-    _, workload, place, name = source.tree.name.split("/")
+def _say_place(render: Renderer, source: Source, plan: RestorePlan) -> None:
+    _, workload, _, name = source.tree.name.split("/")
     if node := plan.nodes.get(source.tree.name):
         render.say(f"{workload}/{name} ({amount(source.size)}) goes to {node}")
     else:
-        render.warn(f"{workload}/{name} is left out: this cluster has no node {place.removeprefix('on-')}")
-
-
-def _bring_content(api: Api, backup: Archive) -> None:
-    """Upload the files and the parts of pushed images that the coordinator lacks."""
-    entries = [item.entry for item in backup.items(APPLICATION)]
-    for entry in entries:
-        folder, _, digest = entry.path.decode(errors="replace").partition("/")
-        if folder == CONTENT and digest:
-            read = partial(_content, backup, f"{CONTENT}/{digest}")
-            bring(api, Local(File(path=digest, digest=digest, size=entry.size), digest, read))
+        render.warn(left_out(source.tree.name))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from swarmlet.client.transport import Joined, Routes, part
-from swarmlet.model.backups import BackupPlan, RestorePlan, TransferList
+from swarmlet.model.backups import BackupList, BackupPlan, RestorePlan, TransferList
 from swarmlet.model.volume_list import VolumeList
 
 if TYPE_CHECKING:
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
         BackupRequest,
         ExportRequest,
         FetchRequest,
+        FolderRestoreRequest,
         MoveRequest,
         RestoreRequest,
     )
@@ -59,6 +60,14 @@ class VolumesRoutes(Routes):
     def fetch_backup(self, name: str, request: FetchRequest) -> Joined:
         """Connect to the sender of a backup that lies in a lent folder."""
         return self._transport.join(f"/v1/backups/{part(name)}/fetch", request)
+
+    def backups(self, folder: str, node: str = "") -> BackupList:
+        """Return the backups in a lent folder; ``node`` is needed where several lend it."""
+        return self._transport.get(BackupList, f"/v1/folders/{part(folder)}/backups", node=node)
+
+    def restore_backup(self, name: str, request: FolderRestoreRequest) -> TransferList:
+        """Begin to restore a backup that lies in a lent folder; it passes through the coordinator's disk."""
+        return self._transport.change(TransferList, "POST", f"/v1/backups/{part(name)}/restore", request)
 
     def restore_plan(self, request: RestoreRequest) -> RestorePlan:
         """Return the nodes for a restore whose deployment is a dry run."""

@@ -31,6 +31,7 @@ from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system import portable
 from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.restore_sender import Source
 from swarmlet.transfer.tree_reader import Item
 
 
@@ -144,7 +145,7 @@ class Adoption:
 
     def _send(self, readers: Sequence[Callable[..., Iterator[Item]]], *, ahead: bool) -> None:
         sources = [
-            transfers.Source(Tree(volume.tree, in_engine=True), 0, partial(read, in_use=ahead))
+            Source(Tree(volume.tree, in_engine=True), 0, partial(read, in_use=ahead))
             for volume, read in zip(self._volumes, readers, strict=True)
         ]
         with self._engine.reading():

@@ -51,6 +51,7 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
     "follow": (_FLAG, "Go on as more is written."),
     "leave-volumes": (_FLAG, "Let replicas begin elsewhere with empty volumes."),
     "limit": (_number(1, paging.MOST), "The most rows of a page; the answer then has `next`."),
+    "node": (_TEXT, "The node, where several lend the folder."),
     "offset": (_number(0, MOST_BYTES), "The bytes of the file before this part."),
     "parts": (_FLAG, "Send unfinished lines at once."),
     "people": (_FLAG, "List only what users did, each with a `sentence`; the chain is not checked."),

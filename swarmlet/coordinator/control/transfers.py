@@ -26,6 +26,7 @@ from swarmlet.coordinator.transfers.application_lookup import Application, appli
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit
 from swarmlet.coordinator.transfers.moves import Move
+from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import FetchTarget, InstallTarget, Owner, ReceiveTarget
@@ -76,9 +77,10 @@ async def _record(context: Context, name: str, action: str, node: str = "") -> N
     )
 
 
-def _start(
+def start_job(
     context: Context, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
 ) -> TransferList:
+    """Begin a job, unless an earlier try of the request has begun it."""
     jobs = context.services.transfers.jobs
     return TransferList(
         items=((jobs.find(context.key) or jobs.start(context.key, name, workloads, work)).view,)
@@ -134,7 +136,7 @@ async def back_up(context: Context, ref: str, request: BackupRequest) -> Transfe
     lender = backups.lender_of(context.services.cluster, request)
     await _record(context, application.name, INTO_FOLDER + request.folder, lender.name)
     work = partial(backups.back_up, _steps(context), application, request)
-    return _start(context, f"the backup of {application.name}", _names(application), work)
+    return start_job(context, f"the backup of {application.name}", _names(application), work)
 
 
 # ---- restores
@@ -142,10 +144,15 @@ async def back_up(context: Context, ref: str, request: BackupRequest) -> Transfe
 
 async def fetch(context: Context, ref: str, request: FetchRequest) -> Upgrade:
     """Join the caller with the sender of a backup in a lent folder."""
+    return Upgrade((await backup_sender(context, ref, request))())
+
+
+async def backup_sender(context: Context, ref: str, request: FetchRequest) -> Open:
+    """Record who reads a backup in a lent folder, and return its sender."""
     name = ref[:255]
     lender = backups.lender_of(context.services.cluster, request)
     await _record(context, name, f"volume restore --folder {request.folder}", lender.name)
-    return Upgrade(context.services.members.open_stream(lender.node_uid, FetchTarget(name, request.folder)))
+    return _steps(context).opener(lender.node_uid, FetchTarget(name, request.folder))
 
 
 async def receive(context: Context, ref: str, name: str) -> Upgrade:
@@ -156,32 +163,72 @@ async def receive(context: Context, ref: str, name: str) -> Upgrade:
 
 async def restore(context: Context, request: RestoreRequest) -> RestorePlan | TransferList:
     """Choose the nodes for a restore, or begin it once its volumes are there."""
-    cluster, deployment = context.services.cluster, request.deployment
-    if repeated := context.services.transfers.jobs.find(context.key):
+    jobs = context.services.transfers.jobs
+    if repeated := jobs.find(context.key):
         return TransferList(items=(repeated.view,))
-    specs = await deploy.checked_specs(context, deployment)
-    if not specs:
-        raise invalid_request("the restore has no workload", "restore another backup")
-    file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
-    name = deployment.app or specs[0].name
-    owners = restore_plans.owners_of(cluster, specs, request.trees)
-    context.services.transfers.jobs.refuse_busy(spec.name for spec in specs)
-    if not request.replace:
-        restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
-    transfer = to_node_name(f"restore-{name}") or ""
-    if deployment.dry_run:
+    checked = await Restore.checked(context, request, jobs.refuse_busy)
+    if request.deployment.dry_run:
+        return checked.plan()
+    workloads = (spec.name for spec in checked.specs)
+    return start_job(context, f"the restore of {checked.name}", workloads, await checked.recorded())
+
+
+class Restore(NamedTuple):
+    """A request for a restore that the cluster takes, with the replica for each of its trees."""
+
+    context: Context
+    request: RestoreRequest
+    specs: Sequence[WorkloadSpec]
+    owners: dict[str, Owner]
+
+    @classmethod
+    async def checked(
+        cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
+    ) -> Restore:
+        """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
+        cluster, deployment = context.services.cluster, request.deployment
+        specs = await deploy.checked_specs(context, deployment)
+        if not specs:
+            raise invalid_request("the restore has no workload", "restore another backup")
+        file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
+        owners = restore_plans.owners_of(cluster, specs, request.trees)
+        claim(spec.name for spec in specs)
+        if not request.replace:
+            restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
+        return cls(context, request, specs, owners)
+
+    @property
+    def name(self) -> str:
+        """The name of the application."""
+        return self.request.deployment.app or self.specs[0].name
+
+    @property
+    def transfer(self) -> str:
+        """The name under which nodes receive the volumes."""
+        return to_node_name(f"restore-{self.name}") or ""
+
+    def plan(self) -> RestorePlan:
+        """Choose the node for each tree."""
+        context, request, specs, owners = self
+        cluster = context.services.cluster
         wanted = lookup.member_named(context, request.node) if request.node else None
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
-        return RestorePlan(name=transfer, nodes={tree: node.name for tree, node in nodes.items()})
-    await refuse_missing(context, specs)
-    places: Places = {}
-    for tree in sorted(owners.keys() & request.nodes.keys()):
-        places.setdefault(lookup.member_named(context, request.nodes[tree]).node_uid, []).append(owners[tree])
-    await _record(context, name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
-    work = partial(_restore, context, request, specs, _Placed(transfer, places))
-    return _start(context, f"the restore of {name}", (spec.name for spec in specs), work)
+        return RestorePlan(name=self.transfer, nodes={tree: node.name for tree, node in nodes.items()})
+
+    async def recorded(self) -> Callable[[Job], Awaitable[None]]:
+        """Record the restore, and return the work that puts the received volumes in place and deploys."""
+        context, request, specs, owners = self
+        await refuse_missing(context, specs)
+        places: Places = {}
+        for tree in sorted(owners.keys() & request.nodes.keys()):
+            node = lookup.member_named(context, request.nodes[tree])
+            places.setdefault(node.node_uid, []).append(owners[tree])
+        await _record(
+            context, self.name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255]
+        )
+        return partial(_restore, context, request, specs, _Placed(self.transfer, places))
 
 
 async def _restore(
@@ -292,7 +339,7 @@ async def move(context: Context, request: MoveRequest) -> TransferList:
             await _drain(context, node)
 
     name = f"the move of {units[0].name}" if request.workload else f"the drain of {node.name}"
-    return _start(context, name, workloads, work)
+    return start_job(context, name, workloads, work)
 
 
 def _requested_units(context: Context, request: MoveRequest, target: NodeRecord) -> list[Unit]:

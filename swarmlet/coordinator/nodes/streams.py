@@ -23,6 +23,7 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
 from swarmlet.link.stream_targets import (
     AnyTarget,
+    BackupsTarget,
     CommandTarget,
     ContentTarget,
     DatagramsTarget,
@@ -36,6 +37,7 @@ from swarmlet.link.stream_targets import (
     VolumesTarget,
 )
 from swarmlet.model.features import (
+    BACKUP_LISTS,
     COMMANDS,
     DATAGRAMS,
     FETCHES,
@@ -57,7 +59,7 @@ logger = logging.getLogger("swarmlet.coordinator.members.streams")
 _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
     MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
-    OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS),
+    OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS), BackupsTarget: BACKUP_LISTS,
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]

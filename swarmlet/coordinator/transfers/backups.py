@@ -28,8 +28,8 @@ from swarmlet.model.spec import BackupPolicy
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import key_of
 
-#: Seconds for which a backup waits for a node whose connection ended.
-_PATIENCE_S: Final = 300.0
+#: Seconds for which a backup or a restore waits for a node whose connection ended.
+PATIENCE_S: Final = 300.0
 
 
 def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
@@ -204,7 +204,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     for source, sender in sources.items():
         job.report(f"copies from {source} to {lender.name}")
         with commands_sealed(steps.cluster, application):
-            await steps.copy(sender, lender.node_uid, receiver, patience_s=_PATIENCE_S)
+            await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
     job.report(f"writes the archive on {lender.name}")
     archive = ArchiveTarget(application.name, request.folder, tuple(sources), made_ms, request.keep)
     written = await steps.ask(lender.node_uid, archive, Written)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import socket
 from collections.abc import AsyncIterator, Iterator, Mapping
 from functools import partial
 
@@ -14,6 +13,7 @@ from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.images import images_of
+from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error
 from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
@@ -22,7 +22,6 @@ from swarmlet.model.workload import content_of, pushed_images
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
 from swarmlet.transfer.sender import Sender
-from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_reader import Item
 
 
@@ -37,18 +36,12 @@ class Description:
         self._content = content
         self._now_s = now_s
 
-    async def carry(self, source: int | None, _sink: int | None) -> None:
-        """Send the description over a socket."""
-        with socket.socket(fileno=os.dup(source or 0)) as connection:
-            channel = Channel(connection)
-            await in_thread(partial(self._send, channel), channel.abort)
-
-    def _send(self, channel: Channel) -> None:
+    def send(self, channel: Channel) -> None:
+        """Send the description. Blocks."""
         sender = Sender(channel, COORDINATOR)
-        with channel.reporting():
-            sender.begin_pass(sum(self._content.progress_of(digest)[0] for digest in self._digests))
-            sender.send_tree(Tree(APPLICATION), self._items())
-            sender.finish(whole=True)
+        sender.begin_pass(sum(self._content.progress_of(digest)[0] for digest in self._digests))
+        sender.send_tree(Tree(APPLICATION), self._items())
+        sender.finish(whole=True)
 
     def _items(self) -> Iterator[Item]:
         for folder in ("", CONTENT):
@@ -72,7 +65,7 @@ class Description:
 
 
 @contextlib.asynccontextmanager
-async def description_of(steps: Steps, application: Application) -> AsyncIterator[Description]:
+async def description_of(steps: Steps, application: Application) -> AsyncIterator[LocalEnd]:
     """Yield the sender for an application as it is deployed now."""
     specs = [
         msgspec.structs.replace(steps.cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted))
@@ -87,4 +80,4 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
         name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"
         for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed), (IDENTITIES, ran.identities))
     }
-    yield Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000)
+    yield LocalEnd(Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000).send)

@@ -66,6 +66,12 @@ class Jobs:
             if not job.view.ended and job.workloads & names:
                 raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is under way: {job.view.stage}")
 
+    def extend(self, job: Job, workloads: Iterable[str]) -> None:
+        """Let a job copy the volumes of further workloads, or raise as :meth:`refuse_busy`."""
+        names = frozenset(workloads) - job.workloads
+        self.refuse_busy(names)
+        job.workloads |= names
+
     def start(
         self, key: str, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
     ) -> Job:

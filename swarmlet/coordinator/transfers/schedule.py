@@ -7,7 +7,9 @@ with a coordinator or a node off, is made up for as soon as it can be.
 from __future__ import annotations
 
 import asyncio
+import shutil
 from functools import partial
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarmlet.clock import spoken
@@ -71,8 +73,10 @@ def is_due(cluster: ClusterState, application: Application, policy: BackupPolicy
 class Transfers:
     """The transfers of a coordinator. Scheduled backups run one at a time: each fills a line."""
 
-    def __init__(self, steps: Steps, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, steps: Steps, tasks: asyncio.TaskGroup, scratch: Path) -> None:
         self.steps = steps
+        #: The directory for a backup that passes through the coordinator.
+        self.scratch = scratch
         self.jobs = Jobs(tasks)
         self._tries: dict[str, _Try] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
@@ -81,11 +85,16 @@ class Transfers:
     async def run(self) -> None:
         """Look at the schedules until cancelled, which ends all jobs too."""
         try:
+            await self.clear_scratch()  # after a crash
             while True:
                 await asyncio.sleep(LOOK_S)
                 self.look()
         finally:
             self.jobs.stop()
+
+    async def clear_scratch(self) -> None:
+        """Delete what a restore has stored on the coordinator's disk."""
+        await asyncio.to_thread(shutil.rmtree, self.scratch, ignore_errors=True)
 
     def look(self) -> None:
         """Begin the backup that has waited longest, if one is due."""

@@ -17,6 +17,7 @@ from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
     ArchiveTarget,
+    BackupsTarget,
     ExportTarget,
     FetchTarget,
     Installed,
@@ -78,8 +79,12 @@ class Transfers:
                     await self._receive_own(path, ExportTarget(target.similar, "", Passes.AHEAD))
                 stream = _conversation(partial(self._receive, path))
             case FetchTarget():
-                path = await asyncio.to_thread(self._lent_path, target.folder)
+                path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
                 stream = _conversation(partial(_send_backup, path, target.name))
+            case BackupsTarget():
+                path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
+                sizes = await asyncio.to_thread(backup_fetch.sizes_of_backups, path)
+                stream = memory_source(msgspec.msgpack.encode(sizes))
             case ArchiveTarget():
                 stream = memory_source(msgspec.msgpack.encode(await self._archive(target)))
             case InstallTarget():
@@ -98,11 +103,11 @@ class Transfers:
             return archive.staging_path(await asyncio.to_thread(self._lent_path, folder), name)
         return str(await asyncio.to_thread(unfinished_copies.make, self._settings.data_dir) / name)
 
-    def _lent_path(self, folder: str) -> str:
+    def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
         settings = self._settings
         path = (
             FolderProvider(settings.folders, settings.node, settings.data_dir)
-            .place(Folder(folder, "/"))
+            .place(Folder(folder, "/", read_only=read_only))
             .source
         )
         if not os.path.isdir(path):  # noqa: PTH112 - a text

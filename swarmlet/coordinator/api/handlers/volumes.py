@@ -12,10 +12,12 @@ from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.errors import Code, error
 from swarmlet.model.backups import (
     BackedUpRequest,
+    BackupList,
     BackupPlan,
     BackupRequest,
     ExportRequest,
     FetchRequest,
+    FolderRestoreRequest,
     MoveRequest,
     RestorePlan,
     RestoreRequest,
@@ -81,6 +83,21 @@ async def fetch(call: Call[FetchRequest]) -> Upgrade:
 async def restore(call: Call[RestoreRequest]) -> RestorePlan | TransferList:
     """``POST /v1/restores``."""
     return await transfers.restore(call.context, call.body)
+
+
+async def list_backups(call: Call[None]) -> BackupList:
+    """``GET /v1/folders/{ref}/backups``."""
+    from swarmlet.coordinator.control import folder_backups  # noqa: PLC0415 - rarely needed
+
+    request = FetchRequest(folder=call.ref[:255], node=call.query.get("node", "")[:255])
+    return await folder_backups.listing(call.context, request)
+
+
+async def restore_from_folder(call: Call[FolderRestoreRequest]) -> TransferList:
+    """``POST /v1/backups/{ref}/restore``."""
+    from swarmlet.coordinator.control import folder_backups  # noqa: PLC0415 - as above
+
+    return await folder_backups.restore(call.context, call.ref, call.body)
 
 
 async def receive(call: Call[Nothing]) -> Upgrade:

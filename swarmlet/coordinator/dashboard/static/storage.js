@@ -1,18 +1,20 @@
-// What the cluster keeps for its apps: volumes with their backups and moves, pushed images, and secrets.
-import { html, useEffect, useState } from "./vendor/preact.js";
+// What the cluster keeps for its apps: volumes with their moves and backups, pushed images, and secrets.
+import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
+import { Advice, ago, cell, Command, counted, Failure, few, inOrder, Loading, Moment, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
 import { packed } from "./credentials.js";
 
 const SHOWN = 100;
 const TRANSFER_MS = 1000;
+const REFUSED = "SWL-608";
 const part = encodeURIComponent;
 
 export function Storage({ path: [which = ""] }) {
   const isAdmin = useMay()("admin");
-  const Page = which === "images" ? Images : which === "secrets" ? Secrets : Volumes;
+  const Page = new Map([["backups", Backups], ["images", Images], ["secrets", Secrets]]).get(which) || Volumes;
+  const forAdmin = (tab) => (isAdmin ? [tab] : []);
   return html`<h1>Storage</h1>
-    <${Tabs} page="storage" name="Storage" current=${which} of=${[["", "Volumes"], ["images", "Images"], ...(isAdmin ? [["secrets", "Secrets"]] : [])]} />
+    <${Tabs} page="storage" name="Storage" current=${which} of=${[["", "Volumes"], ...forAdmin(["backups", "Backups"]), ["images", "Images"], ...forAdmin(["secrets", "Secrets"])]} />
     <${Page} />`;
 }
 
@@ -20,22 +22,32 @@ const usersOf = (one) => few(one.used_by, 3) || "nothing";
 
 // ---- volumes
 
-function Volumes() {
-  const [found, failure, again] = useAnswer("/v1/volumes");
-  const [transfers, , askTransfers] = useAnswer("/v1/transfers");
+/** Returns the list of the last transfers, and what asks for it at once; `ended` is called when none is under way any more. */
+function useTransfers(ended) {
+  const [transfers, , again] = useAnswer("/v1/transfers");
   const isBusy = Boolean(transfers?.items.some((one) => !one.ended));
   useEffect(() => {
-    const id = isBusy && setInterval(askTransfers, TRANSFER_MS);
-    return () => { if (id) { clearInterval(id); again(); } };
+    const id = isBusy && setInterval(again, TRANSFER_MS);
+    return () => { if (id) { clearInterval(id); ended(); } };
   }, [isBusy]);
+  return [html`<div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-5).reverse().map((one) => html`
+    <li key=${one.id}><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
+      ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
+      ${one.code === REFUSED && html`<${Advice} text=${one.fields.hint} />`}</li>`)}</ul>`}</div>`, again];
+}
+
+/** A form has a choice where the command has `--to`. */
+const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another device, such as $1"));
+
+function Volumes() {
+  const [found, failure, again] = useAnswer("/v1/volumes");
+  const [transfers, askTransfers] = useTransfers(again);
   const owners = new Map();
   for (const one of found?.items || []) owners.set(one.app || one.workload, [...(owners.get(one.app || one.workload) || []), one]);
   const [shown, more] = useSome([...owners].sort(([a], [b]) => inOrder(a, b)), SHOWN / 5);
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />
-    <div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-5).reverse().map((one) => html`
-      <li key=${one.id}><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
-        ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[one.stage, ...one.warnings].join("; ")}</li>`)}</ul>`}</div>
+    ${transfers}
     ${owners.size === 0 && html`<p class="quiet">No app has a volume yet</p>`}
     ${shown.map(([name, list]) => html`<${Owner} key=${name} name=${name} list=${list} silent=${found.silent}
       again=${() => { again(); askTransfers(); }} />`)}${more}`;
@@ -79,23 +91,89 @@ function Transfer({ label, choices, path, verb, begun, children }) {
       <button class="primary">${verb}</button>`}<${Failure} why=${failure} /></form>`;
 }
 
+/** Returns a title and a request for each node of each folder; folders that are named for backups come first. */
+const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
+  .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
+
+const NoFolder = () => html`<p>No device lends a folder for backups (<code>SWARM_FOLDERS</code>).</p>`;
+
+/** Returns the names of the devices that take work, once they are known. */
+function useTakers(fits = () => true) {
+  const { rows } = useTopic("node-states");
+  const takes = (node) => node.state === "ready" && node.availability === "active" && fits(node);
+  return rows && [...rows.values()].filter(takes).map((node) => node.name).sort(inOrder);
+}
+
 function Backup({ name, begun }) {
   const [found, failure] = useAnswer("/v1/folders");
   if (!found) return html`<${Failure} why=${failure} />`;
-  const choices = found.items.filter((one) => !one.read_only)
-    .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
+  const choices = placesOf(found.items.filter((one) => !one.read_only));
   return html`<${Transfer} label="Into the folder" choices=${choices} path="/v1/backups/${part(name)}" verb="Back up" begun=${begun}>
-    ${choices.length === 0 && html`<p>No device lends a folder for it (<code>SWARM_FOLDERS</code>).</p>`}
-    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p>
-    <p>To bring a backup back: <${Command} text="stratoswarm volume restore --help" /></p><//>`;
+    ${choices.length === 0 && html`<${NoFolder} />`}
+    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p><//>`;
 }
 
 function Move({ name, list, begun }) {
-  const { rows } = useTopic("node-states");
-  const fits = (node) => node.state === "ready" && node.availability === "active" && !list.every((one) => one.node_uid === node.node_uid);
-  const names = [...(rows?.values() || [])].filter(fits).map((node) => node.name).sort(inOrder);
-  return html`<${Transfer} label="To the device" choices=${names.map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
-    <p>${rows && names.length === 0 ? "No other device takes work." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
+  const names = useTakers((node) => !list.every((one) => one.node_uid === node.node_uid));
+  return html`<${Transfer} label="To the device" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
+    <p>${names?.length === 0 ? "No other device takes work." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
+}
+
+// ---- backups
+
+function Backups() {
+  const [found, failure] = useAnswer("/v1/folders");
+  const [volumes, , askVolumes] = useAnswer("/v1/volumes");
+  const [transfers, askTransfers] = useTransfers(askVolumes);
+  const [title, setTitle] = useState("");
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  const places = placesOf(found.items);
+  const [chosen, place] = places.find(([one]) => one === title) || places[0] || [];
+  return html`${transfers}
+    ${place ? html`<p><label>In the folder <select value=${chosen} onChange=${(event) => setTitle(event.target.value)}>
+      ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label></p>
+      <${Folder} key=${chosen} place=${place} volumes=${volumes?.items || []} begun=${askTransfers} />` : html`<${NoFolder} />`}
+    <p>From a file on your machine, or beside the app that runs: <${Command} text="stratoswarm volume restore --help" /></p>`;
+}
+
+/** The backups in one folder of one device. */
+function Folder({ place, volumes, begun }) {
+  const [found, failure] = useAnswer(`/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`);
+  const [asked, setAsked] = useState(null);
+  const [shown, more] = useSome(found?.items || [], SHOWN);
+  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  return html`<${Failure} why=${failure} />
+    ${asked && html`<${Restore} key=${asked.name} backup=${asked} place=${place} close=${() => setAsked(null)} begun=${begun}
+      present=${volumes.filter((one) => (one.app || one.workload) === asked.app)} />`}
+    ${shown.length === 0 ? html`<p class="quiet">This folder has no backup yet</p>` : html`<${Table} name="Backups" columns=${["App", "Made", "Size", "Action"]}>
+      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.app}</th>
+        ${cell("Made", html`${timeOf(one)}, <${Moment} ms=${one.made_ms} />`)}${cell("Size", size(one.size))}
+        <td class="actions"><button type="button" aria-label="Restore ${one.app} of ${timeOf(one)} ..." onClick=${() => setAsked(one)}>Restore ...</button></td>
+      </tr>`)}<//>${more}`}`;
+}
+
+const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+
+/** Asks before a restore; only data that it names is replaced, so other data makes the coordinator refuse. */
+function Restore({ backup, place, present, begun, close }) {
+  const [change, failure] = useChange();
+  const names = useTakers() || [];
+  const form = useRef(null);
+  useEffect(() => { form.current.focus(); }, []); // it may stand far from its button
+  const replace = present.length > 0;
+  const submit = async (event) => {
+    event.preventDefault();
+    if (!await change("POST", `/v1/backups/${part(backup.name)}/restore`, { ...place, to: event.target.elements.to.value, replace })) return;
+    close();
+    begun();
+  };
+  return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${submit}>
+    <p>${backup.app} gets the data and the version of ${timeOf(backup)}.
+      ${replace && html`${" "}<strong>What it has now on ${few([...new Set(present.map((one) => one.node))], 3)} is destroyed for good.</strong>`}</p>
+    <label>On the device <select name="to"><option value="">${replace ? "where its data is" : "that fits best"}</option>
+      ${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label>
+    <div class="tools"><button class=${replace ? "danger" : "primary"}>Restore ${backup.app}</button><button type="button" onClick=${close}>Cancel</button></div>
+    <${Failure} why=${failure} /></form>`;
 }
 
 // ---- images

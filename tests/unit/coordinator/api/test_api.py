@@ -136,7 +136,7 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         network=network,
         stopping=asyncio.Event(),
         content=content,
-        transfers=Transfers(steps, parts.tasks),
+        transfers=Transfers(steps, parts.tasks, parts.directory / "restoring"),
         program=OwnProgram(parts.directory),
         node_updates=NodeUpdates(
             UpdateParts(
@@ -286,6 +286,7 @@ NEEDED = {
     ("DELETE", "/v1/images/{name}"): Role.OPERATOR,
     ("GET", "/v1/volumes"): Role.VIEWER,
     ("GET", "/v1/folders"): Role.VIEWER,
+    ("GET", "/v1/folders/{ref}/backups"): Role.ADMIN,
     ("DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}"): Role.OPERATOR,
     ("GET", "/v1/transfers"): Role.VIEWER,
     ("POST", "/v1/moves"): Role.OPERATOR,
@@ -294,6 +295,7 @@ NEEDED = {
     ("POST", "/v1/backups/{ref}/export"): Role.ADMIN,
     ("POST", "/v1/backups/{ref}/done"): Role.ADMIN,
     ("POST", "/v1/backups/{ref}/fetch"): Role.ADMIN,
+    ("POST", "/v1/backups/{ref}/restore"): Role.ADMIN,
     ("POST", "/v1/restores"): Role.ADMIN,
     ("POST", "/v1/nodes/{ref}/transfers/{name}"): Role.ADMIN,
     ("GET", "/v1/secrets"): Role.ADMIN,
