@@ -16,6 +16,7 @@ from swarmlet.coordinator.notifications.delivery import Job, Outcome
 from swarmlet.system.authorities import trust_system
 
 _LONGEST_REASON: Final = 300
+_LAST_PORT: Final = 65535
 #: Parameters by which a URL would have Apprise read a file of this machine.
 _FILES: Final = re.compile(
     r"[?&;]\s*(template|keyfile|subfile|pgp\w*|\w*(?:key|cert|ca)_?(?:file|path))\s*=", re.IGNORECASE
@@ -70,6 +71,9 @@ def _send(job: Job) -> Iterator[Outcome]:
     receiver = apprise.Apprise.instantiate(job.url, asset)
     if receiver is None:  # its reasons quote the URL, and nobody knows which part of a broken one is secret
         yield Outcome(failure="Apprise cannot read the URL: its service is unknown, or a part is missing")
+        return
+    if not 0 <= (receiver.port or 0) <= _LAST_PORT:
+        yield Outcome(failure=f"its port is no number from 1 to {_LAST_PORT}")
         return
     service, sender = str(receiver.service_name), apprise.Apprise(receiver, asset)
     yield Outcome(service)

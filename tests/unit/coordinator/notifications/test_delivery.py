@@ -99,6 +99,7 @@ async def test_a_receiver_that_never_answers_is_given_up(monkeypatch) -> None:
     ("url", "why"),
     [
         ("tgram//1:hunter22/2", "cannot read the URL"),
+        ("json://me:hunter22@127.0.0.1:99999", "its port is no number"),
         ("discord://1/2?%74emplate=/etc/passwd", "template would read a file"),
     ],
 )
