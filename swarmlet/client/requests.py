@@ -7,6 +7,7 @@ from swarmlet.model.backups import (
     BackupRequest,
     ExportRequest,
     FetchRequest,
+    FolderRestoreRequest,
     MoveRequest,
     RestoreRequest,
 )
@@ -108,6 +109,7 @@ __all__ = [
     "FilesRequest",
     "Finding",
     "Folder",
+    "FolderRestoreRequest",
     "Goal",
     "GrantRequest",
     "Granted",

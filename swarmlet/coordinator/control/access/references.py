@@ -113,6 +113,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     backups.MoveRequest: {"node": Class.NODE, "workload": Class.WORKLOAD},
     backups.BackupRequest: {"folder": Class.BACKUP, "node": Class.NODE},
     backups.FetchRequest: {"folder": Class.BACKUP, "node": Class.NODE},
+    backups.FolderRestoreRequest: {"folder": Class.BACKUP, "node": Class.NODE, "to": Class.NODE},
     backups.ExportRequest: {"source": Class.NODE},
     backups.RestoreRequest: {
         "trees": Class.BACKUP,
@@ -136,6 +137,7 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "images/{name}": Class.IMAGE,
     "secrets/{name}": Class.SECRET,
     "backups/{ref}": Class.BACKUP,
+    "folders/{ref}": Class.BACKUP,
     "volumes/{workload}": Class.VOLUME_OWNER,
     "{workload}/{replica}": Class.VOLUME,
     "{replica}/{name}": Class.VOLUME,
@@ -153,6 +155,7 @@ PARAMETERS: Final[Mapping[str, Class]] = {
 QUERIES: Final[Mapping[str, Class]] = {
     "about": Class.CLUSTER,
     "where": Class.NODE,
+    "node": Class.NODE,
     "watch": Class.WORKLOAD,
     "by": Class.CLUSTER,
 }

@@ -96,6 +96,7 @@ PLAIN = {
     "BackupRequest": "keep",
     "BackedUpRequest": "made_ms",
     "RestoreRequest": "deployment replace only",
+    "FolderRestoreRequest": "replace",
     "SecretRequest": "value update dry_run",
     "UserRequest": "kind role exec scope",
     "GrantRequest": "role exec scope",
