@@ -741,9 +741,12 @@ def test_a_volume_is_backed_up_moved_removed_and_restored(world: World, tab: Tab
         page.get_by_role("button", name=re.compile("^Restore db of")).click()
         expect(page.get_by_text("What it has now on nas is destroyed")).to_have_count(int(is_over_data))
         assert tab.findings() == []
+        page.get_by_label("On the device").select_option("pi")
+        expect(page.get_by_text("is destroyed")).to_have_count(0)
+        expect(page.get_by_text("What it has on nas stays there")).to_have_count(int(is_over_data))
         page.get_by_label("On the device").select_option("nas")
         button(page, "Restore db")
-        expect(page.get_by_text("the volumes are in place")).to_have_count(1 + is_over_data)
+        expect(page.get_by_text("is in place on nas")).to_have_count(1 + is_over_data)
         (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
         eventually(lambda file=file: file.read_text() == "kept\n" * 2, "one start on the data of the backup")
     world.stratoswarm_ok("stop", "db")

@@ -12,7 +12,7 @@ import pytest
 from swarmlet.client import Swarm
 from swarmlet.errors import SwarmletError
 from swarmlet.model.backups import FolderRestoreRequest, TransferView
-from tests.integration.harness import World, eventually
+from tests.integration.harness import Running, World, eventually
 from tests.integration.test_backups import cluster, counter, says
 
 pytestmark = pytest.mark.timeout(240)
@@ -34,9 +34,10 @@ def swarm(world: World, monkeypatch: pytest.MonkeyPatch) -> Iterator[Swarm]:
         yield made
 
 
-def lend(world: World, folder: Path, mode: str = "") -> None:
-    world.device("nas", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}{mode}")
+def lend(world: World, folder: Path, mode: str = "") -> Running:
+    nas = world.device("nas", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}{mode}")
     world.wait_state("nas", "ready")
+    return nas
 
 
 def restored(swarm: Swarm, name: str, **options: str | bool) -> TransferView:
@@ -48,8 +49,9 @@ def restored(swarm: Swarm, name: str, **options: str | bool) -> TransferView:
 def test_a_backup_replaces_data_only_when_asked_and_comes_back_after_its_node_broke(
     world: World, swarm: Swarm, folder: Path
 ) -> None:
+    (first,) = (one for one in world.running if one is not world.coordinator)
     file = counter(world)
-    lend(world, folder)
+    nas = lend(world, folder)
     world.stratoswarm_ok("volume", "backup", "shop", "--folder", "backups")
     (path,) = folder.iterdir()
     (listed,) = swarm.api.volumes.backups("backups").items
@@ -63,10 +65,16 @@ def test_a_backup_replaces_data_only_when_asked_and_comes_back_after_its_node_br
     (words,) = (world.directory / "a").glob("volumes/*/db.0.data/data/words")
     assert eventually(lambda: words.read_text().split()[1:], "the restored version beginning") == ["sesame"]
 
-    world.stratoswarm_ok("stop", "--app", "shop")
-    assert restored(swarm, "shop", to="nas", replace=True).code == ""
+    first.kill()
+    assert "a is down" in restored(swarm, "shop", replace=True).stage
+    assert restored(swarm, "shop", to="nas", replace=True).stage == f"{path.name} is in place on nas"
     eventually(lambda: [*(world.directory / "nas").glob("volumes/*/db.0.data/data/dump")], "the data on nas")
     assert not (world.cluster_dir / "restoring").exists()
+
+    nas.kill()
+    world.wait_state("nas", "down")
+    with pytest.raises(SwarmletError, match="the backups in backups cannot be listed: nas is down"):
+        swarm.api.volumes.backups("backups")
 
 
 def test_a_new_cluster_restores_all_formats_from_a_folder_that_it_only_reads_and_refuses_other_files(

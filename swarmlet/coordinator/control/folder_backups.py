@@ -6,12 +6,11 @@ The file passes through the coordinator's disk, so one such restore runs at a ti
 from __future__ import annotations
 
 import asyncio
-import calendar
 import contextlib
 import dataclasses
 import tempfile
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from datetime import datetime
 from functools import partial
 from typing import IO
 
@@ -23,13 +22,15 @@ from swarmlet.coordinator.control import lookup, transfers
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.transfers import Restore
+from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.backups import PATIENCE_S, lender_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.node_copy import Open
-from swarmlet.errors import Code, SwarmletError, invalid_request
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import BackupsTarget, ReceiveTarget
 from swarmlet.model.backups import (
     COORDINATOR,
@@ -42,7 +43,8 @@ from swarmlet.model.backups import (
     TransferList,
 )
 from swarmlet.model.in_place import sources_of
-from swarmlet.model.names import to_node_name
+from swarmlet.model.names import few, to_node_name
+from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.sizes import amount
 from swarmlet.transfer.archive import Archive, check_archive
@@ -57,14 +59,20 @@ from swarmlet.transfer.threads import in_thread
 
 async def listing(context: Context, request: FetchRequest) -> BackupList:
     """List the backups in a lent folder, as its node names them."""
-    lender = lender_of(context.services.cluster, request)
+    try:
+        lender = lender_of(context.services.cluster, request)
+    except SwarmletError as failure:
+        if failure.code != Code.TRANSFER_FAILED:
+            raise
+        detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
+        raise invalid_request(detail, "bring that node back, or choose another folder") from None
     steps, items = context.services.transfers.steps, []
     for name, size in (
         await steps.ask(lender.node_uid, BackupsTarget(request.folder), dict[str, int])
     ).items():
         if found := BACKUP_NAME.fullmatch(name):
             with contextlib.suppress(ValueError):  # its digits are no time
-                made_s = calendar.timegm(time.strptime(found[2], "%Y%m%dT%H%M%SZ"))
+                made_s = int(datetime.fromisoformat(found[2]).timestamp())
                 items.append(BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size))
     return BackupList(items=tuple(items[:MOST_LISTED]))
 
@@ -76,7 +84,8 @@ async def restore(context: Context, ref: str, request: FolderRestoreRequest) -> 
     if request.to:
         lookup.member_named(context, request.to)
     app = found[1] if (found := BACKUP_NAME.fullmatch(ref)) else ref[:255]
-    sender = await transfers.backup_sender(context, ref, request)
+    lender = lender_of(context.services.cluster, request)
+    sender = _unless_down(context, lender, await transfers.backup_sender(context, ref, request))
     work = partial(_restore, context, request, app, sender)
     # No workload has this name: it stands for the coordinator's disk.
     return transfers.start_job(context, f"the restore of {app}", [COORDINATOR], work)
@@ -103,6 +112,7 @@ async def _restore(context: Context, asked: FolderRestoreRequest, app: str, send
     await _name_images(context, described.images, job)
     work = await (await Restore.checked(context, replace(request, nodes=plan.nodes), claim)).recorded()
     await work(job)
+    job.report(f"{name} is in place on {few(sorted({*plan.nodes.values()}), 3)}")
 
 
 def _refuse_unexpected(described: Description, app: str, command: str) -> None:
@@ -135,6 +145,7 @@ async def _fetched(context: Context, sender: Open, job: Job) -> AsyncIterator[tu
     with contextlib.ExitStack() as stack:
         try:
             file = stack.enter_context(tempfile.TemporaryFile(dir=services.transfers.scratch.parent))
+            job.report("reads the backup")
             await node_copy.copy(sender, _opener(take), services.clock, PATIENCE_S)
             job.report("checks the backup")
             found = await in_thread(partial(check, file))
@@ -153,6 +164,18 @@ async def _fetched(context: Context, sender: Open, job: Job) -> AsyncIterator[tu
 
 def _opener(work: Callable[[Channel], None]) -> Open:
     return lambda: contextlib.nullcontext(LocalEnd(work))
+
+
+def _unless_down(context: Context, node: NodeRecord, opener: Open) -> Open:
+    """Return an opener that fails once its node is down: nobody can end a job that waits for one."""
+
+    def checked() -> contextlib.AbstractAsyncContextManager[Carrier]:
+        state = context.services.cluster.nodes.get(node.node_uid, node).state
+        if state not in HEARD_OF:
+            raise error(Code.TRANSFER_FAILED, detail=f"{node.name} is {state}")
+        return opener()
+
+    return checked
 
 
 def _report(job: Job, stage: str, done: int, size: int) -> None:
@@ -178,14 +201,13 @@ def _after(pieces: Iterable[bytes], offset: int) -> Iterator[bytes]:
 
 async def _send_volumes(context: Context, plan: RestorePlan, sources: list[Source], job: Job) -> None:
     job.warn(*(left_out(source.tree.name) for source in sources if source.tree.name not in plan.nodes))
-    for node, on_node in by_node(plan, sources).items():
-        sender = _opener(partial(send_sources, on_node, partial(_report, job, f"copies to {node}")))
-        await context.services.transfers.steps.copy(
-            sender,
-            lookup.member_named(context, node).node_uid,
-            ReceiveTarget(plan.name),
-            patience_s=PATIENCE_S,
-        )
+    steps = context.services.transfers.steps
+    for name, on_node in by_node(plan, sources).items():
+        node, stage = lookup.member_named(context, name), f"copies to {name}"
+        job.report(stage)
+        sender = _opener(partial(send_sources, on_node, partial(_report, job, stage)))
+        receiver = _unless_down(context, node, steps.opener(node.node_uid, ReceiveTarget(plan.name)))
+        await node_copy.copy(sender, receiver, steps.clock, PATIENCE_S)
 
 
 async def _name_images(context: Context, images: dict[str, str], job: Job) -> None:

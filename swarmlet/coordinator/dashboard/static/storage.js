@@ -7,6 +7,7 @@ import { packed } from "./credentials.js";
 const SHOWN = 100;
 const TRANSFER_MS = 1000;
 const REFUSED = "SWL-608";
+const DAMAGED = "SWL-573";
 const part = encodeURIComponent;
 
 export function Storage({ path: [which = ""] }) {
@@ -30,11 +31,13 @@ function useTransfers(ended) {
     const id = isBusy && setInterval(again, TRANSFER_MS);
     return () => { if (id) { clearInterval(id); ended(); } };
   }, [isBusy]);
-  return [html`<div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-5).reverse().map((one) => html`
+  return [html`<div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-3).reverse().map((one) => html`
     <li key=${one.id}><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
       ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
-      ${one.code === REFUSED && html`<${Advice} text=${one.fields.hint} />`}</li>`)}</ul>`}</div>`, again];
+      ${adviceFor(one) && html`<${Advice} text=${adviceFor(one)} />`}</li>`)}</ul>`}</div>`, again];
 }
+
+const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose an earlier backup" : one.code === REFUSED && one.fields.hint);
 
 /** A form has a choice where the command has `--to`. */
 const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another device, such as $1"));
@@ -95,7 +98,7 @@ function Transfer({ label, choices, path, verb, begun, children }) {
 const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
   .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
 
-const NoFolder = () => html`<p>No device lends a folder for backups (<code>SWARM_FOLDERS</code>).</p>`;
+const NoFolder = () => html`<p>No device lends a folder for backups. To lend one, start the agent of a device with <code>SWARM_FOLDERS=backups=/mnt/disk</code>.</p>`;
 
 /** Returns the names of the devices that take work, once they are known. */
 function useTakers(fits = () => true) {
@@ -154,25 +157,40 @@ function Folder({ place, volumes, begun }) {
 
 const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
 
-/** Asks before a restore; only data that it names is replaced, so other data makes the coordinator refuse. */
+const nodesOf = (volumes) => [...new Set(volumes.map((one) => one.node))];
+
+/** Returns the copy of each volume that was used last. */
+const lastUsed = (volumes) => [...new Map([...volumes].sort((a, b) => Boolean(a.used_by) - Boolean(b.used_by) || a.used_ms - b.used_ms)
+  .map((one) => [`${one.workload}/${one.replica}/${one.name}`, one])).values()];
+
+/** Asks before a restore. Without `present` volumes it replaces nothing, so data that the page missed makes the coordinator refuse. */
 function Restore({ backup, place, present, begun, close }) {
   const [change, failure] = useChange();
+  const [chosen, setChosen] = useState("");
+  const { rows } = useTopic("node-states");
   const names = useTakers() || [];
   const form = useRef(null);
   useEffect(() => { form.current.focus(); }, []); // it may stand far from its button
-  const replace = present.length > 0;
+  const homes = lastUsed(present);
+  const away = nodesOf(homes.filter((one) => rows && rows.get(one.node_uid)?.state !== "ready"));
+  const to = chosen || (away.length > 0 && names[0]) || "";
+  const replaced = nodesOf(present).filter((node) => (to ? [to] : nodesOf(homes)).includes(node));
+  const staying = nodesOf(present).filter((node) => !replaced.includes(node));
   const submit = async (event) => {
     event.preventDefault();
-    if (!await change("POST", `/v1/backups/${part(backup.name)}/restore`, { ...place, to: event.target.elements.to.value, replace })) return;
+    if (!await change("POST", `/v1/backups/${part(backup.name)}/restore`, { ...place, to, replace: present.length > 0 })) return;
     close();
     begun();
   };
   return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${submit}>
-    <p>${backup.app} gets the data and the version of ${timeOf(backup)}.
-      ${replace && html`${" "}<strong>What it has now on ${few([...new Set(present.map((one) => one.node))], 3)} is destroyed for good.</strong>`}</p>
-    <label>On the device <select name="to"><option value="">${replace ? "where its data is" : "that fits best"}</option>
+    <p>${backup.app} starts with the data and the version of ${timeOf(backup)}.</p>
+    <label>On the device <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
+      ${away.length === 0 && html`<option value="">${homes.length > 0 ? "where its data is" : "that fits best"}</option>`}
       ${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label>
-    <div class="tools"><button class=${replace ? "danger" : "primary"}>Restore ${backup.app}</button><button type="button" onClick=${close}>Cancel</button></div>
+    <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which does not answer. `}
+      ${replaced.length > 0 && html`<strong>What it has now on ${few(replaced, 3)} is destroyed for good.</strong>${" "}`}
+      ${staying.length > 0 && `What it has on ${few(staying, 3)} stays there unused, until you remove it under Volumes.`}</p>
+    <div class="tools"><button class=${present.length > 0 ? "danger" : "primary"}>Restore ${backup.app}</button><button type="button" onClick=${close}>Cancel</button></div>
     <${Failure} why=${failure} /></form>`;
 }
 
