@@ -42,7 +42,7 @@ IMAGES = {
     " && sed -i 's#/var/www/html#/var/www#' /etc/nginx/sites-enabled/default"
     " && ln -sf /dev/stdout /var/log/nginx/access.log && ln -sf /dev/stderr /var/log/nginx/error.log\n"
     'CMD ["nginx", "-g", "daemon off;"]',
-    "redis:7": 'WORKDIR /data\nCMD ["redis-server", "--protected-mode", "no"]',
+    "redis:7": 'WORKDIR /data\nCMD ["redis-server", "--protected-mode", "no", "--appendonly", "yes"]',
     "photos:1": 'CMD ["sh", "-c", "mkdir -p /tmp/w; echo $TITLE $(redis-cli -h db incr starts)'
     ' >/tmp/w/index.html; exec python3 -m http.server -d /tmp/w 8000"]',
     "photos:2": 'CMD ["sh", "-c", "echo cannot open the database; exit 1"]',
