@@ -50,24 +50,24 @@ explore: setup ## Try properties and simulations with new random inputs: make ex
 	PYTHONHASHSEED=0 $(VENV)/python -m pytest -q --explore $(or $(TIMES),10) --seed $(or $(SEED),fresh) $(or $(TESTS),tests/unit tests/native tests/sim)
 
 storm: setup ## Kill, cut and fill a cluster under work and count what runs: make storm SECONDS=3600 SEED=7 (root)
-	STORM_SECONDS=$(or $(SECONDS),120) $(VENV)/python -m pytest -q -s tests/integration/test_storm.py --seed $(or $(SEED),fresh)
+	STORM_SECONDS=$(or $(SECONDS),120) $(VENV)/python -m pytest -q -s tests/integration/node/test_storm.py --seed $(or $(SEED),fresh)
 
 storm-coordinators: setup ## Cut, end and restore coordinators, fill their disks, turn their clocks: make storm-coordinators SECONDS=3600 SEED=7 (root)
 	STORM_SECONDS=$(or $(SECONDS),300) STORM_FAULTS=$(FAULTS) $(VENV)/python -m pytest -q -s --seed $(or $(SEED),fresh) \
-		$(if $(FAULTS),,tests/integration/test_coordinators_apart.py::test_a_node_that_votes_suffers_as_coordinators_do) \
-		tests/integration/test_coordinators_storm.py
+		$(if $(FAULTS),,tests/integration/coordinators/test_coordinators_apart.py::test_a_node_that_votes_suffers_as_coordinators_do) \
+		tests/integration/coordinators/test_coordinators_storm.py
 
 proof-programs: setup ## Deploy databases and web servers from Compose files, and look for their data after all that may happen (root)
-	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_real_programs.py
+	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/compose/test_real_programs.py
 
 proof-compose: setup ## Deploy published Compose files with stand-in images, and count those that work (root) CASES=DIR [ONLY=name]
-	PROOF_COMPOSE='$(or $(CASES),$(error name a folder of projects: CASES=DIR))' scripts/engines.sh $(VENV)/python -m pytest -q -s --tb=line tests/integration/test_public_compose.py -k '$(ONLY)'
+	PROOF_COMPOSE='$(or $(CASES),$(error name a folder of projects: CASES=DIR))' scripts/engines.sh $(VENV)/python -m pytest -q -s --tb=line tests/integration/compose/test_public_compose.py -k '$(ONLY)'
 
 proof-boot: setup ## Install nodes and clusters in virtual machines with systemd, OpenRC and cron, and cut their power (root)
-	PROOF_BOOT=1 $(VENV)/python -m pytest -q -s tests/integration/test_at_boot.py
+	PROOF_BOOT=1 $(VENV)/python -m pytest -q -s tests/integration/node/test_at_boot.py
 
 proof-today: setup ## Type the README on Debian 13 with Docker and Podman, and cut the power (root, after make programs) [ONLY=docker-ana]
-	PROOF_TODAY=1 $(VENV)/python -m pytest -q -s tests/integration/test_today.py -k '$(ONLY)'
+	PROOF_TODAY=1 $(VENV)/python -m pytest -q -s tests/integration/commands/test_today.py -k '$(ONLY)'
 
 proof-packages: setup ## Import the most used packages of PyPI with the Python of both programs (after make programs)
 	PROOF_PACKAGES=1 $(VENV)/python -m pytest -q tests/image/test_popular_packages.py
@@ -76,50 +76,50 @@ proof-python: setup ## Run Python programs on two one-file agents behind routers
 	PROOF_PYTHON=1 $(VENV)/python -m pytest -q tests/fleet -k '$(ONLY)'
 
 proof-life: setup ## Update, move, wipe and restore an application under steady writes, and count them (root)
-	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/test_application_life.py
+	PROOF_PROGRAMS=1 $(VENV)/python -m pytest -q -s tests/integration/data/test_application_life.py
 
 proof-month: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
 proof-month: setup ## Let three applications live a month, here and under Docker Compose (root, after make programs)
 	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
 	PROOF_MONTH=$(BASE) STRATOSWARM=$(or $(STRATOSWARM),$(CURDIR)/dist/programs/stratoswarm) \
-		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/test_month.py
+		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/compose/test_month.py
 
 proof-network: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
 proof-network: ## Ask three nodes behind two routers 200 times a second, through updates, a move and failures (root)
 	@SWARMLET_PROFILE=release scripts/setup.sh
 	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
 	eval "$$(scripts/caddy.sh)" && PROOF_NETWORK=$(BASE) scripts/engines.sh --image $(BASE) \
-		$(VENV)/python -m pytest -q -s tests/integration/test_network_proof.py
+		$(VENV)/python -m pytest -q -s tests/integration/network/test_network_proof.py
 
 proof-page: BASE = swarmlet-programs/base:$(shell sha256sum <tests/fixtures/programs/base.sh | cut -c 1-12)
 proof-page: setup ## Use the dashboard from the first minute to 305 devices (root, after make programs) [PICTURES=folder]
 	docker image inspect $(BASE) >/dev/null 2>&1 || tests/fixtures/programs/base.sh $(BASE)
 	PROOF_PAGE=$(BASE) STRATOSWARM=$(or $(STRATOSWARM),$(CURDIR)/dist/programs/stratoswarm) \
-		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/test_dashboard_proof.py
+		scripts/engines.sh --image $(BASE) $(VENV)/python -m pytest -q -s tests/integration/dashboard/test_dashboard_proof.py
 
 proof-clouds: setup ## Take half of the nodes away under a batch of 2,000 tasks, with stand-ins for the providers
-	PROOF_CLOUDS=1 $(VENV)/python -m pytest -q -s tests/integration/test_clouds.py
+	PROOF_CLOUDS=1 $(VENV)/python -m pytest -q -s tests/integration/joining/test_clouds.py
 
 proof-ports: setup ## Ask a published port while a node is silent, and after the leader died
-	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/test_coordinators_ports.py
+	PROOF_PORTS=1 $(VENV)/python -m pytest -q tests/integration/coordinators/test_coordinators_ports.py
 
 proof-low-data: setup ## Count an idle node's bytes of a day at its interface, with and without low-data mode
-	PROOF_LOW_DATA=1 $(VENV)/python -m pytest -q -s tests/integration/test_low_data_proof.py
+	PROOF_LOW_DATA=1 $(VENV)/python -m pytest -q -s tests/integration/node/test_low_data_proof.py
 
 proof-kubectl: setup ## Do what people do with kubectl, in version 1.20 and the newest, and print what works
-	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/test_kubectl_verbs.py
+	eval "$$(scripts/kubectl.sh)" && PROOF_KUBECTL=1 $(VENV)/python -m pytest -q -s tests/integration/kube/test_kubectl_verbs.py
 
 proof-helm: setup ## Install, upgrade, roll back and uninstall charts with Helm 3 and 4 [CHARTS=folder]
 	@test -d "$(CHARTS)" || { echo "name a folder of unpacked charts: make proof-helm CHARTS=DIR" >&2; exit 2; }
-	eval "$$(scripts/kubectl.sh --helm-4)" && PROOF_CHARTS="$(abspath $(CHARTS))" scripts/engines.sh $(VENV)/python -m pytest -q -s tests/integration/test_helm_charts.py
+	eval "$$(scripts/kubectl.sh --helm-4)" && PROOF_CHARTS="$(abspath $(CHARTS))" scripts/engines.sh $(VENV)/python -m pytest -q -s tests/integration/kube/test_helm_charts.py
 
 proof-openapi: setup ## Let Schemathesis compare the answers of a coordinator with its OpenAPI document [EXAMPLES=10]
 	test -x build/schemathesis/bin/st || { $(PYTHON) -m venv build/schemathesis && build/schemathesis/bin/pip install -q schemathesis==4.32.5; }
 	SCHEMATHESIS=$(CURDIR)/build/schemathesis/bin/st EXAMPLES=$(EXAMPLES) unshare --net $$([ $$(id -u) = 0 ] || echo --map-root-user) \
-		sh -c 'ip link set lo up && $(VENV)/python -m pytest -q -s tests/integration/test_openapi.py'
+		sh -c 'ip link set lo up && $(VENV)/python -m pytest -q -s tests/integration/dashboard/test_openapi.py'
 
 proof-restore: setup ## Restore a cluster of three coordinators elsewhere, and start the old ones again
-	PROOF_RESTORE=1 $(VENV)/python -m pytest -q tests/integration/test_outranked.py
+	PROOF_RESTORE=1 $(VENV)/python -m pytest -q tests/integration/coordinators/test_outranked.py
 
 proof-updates: setup ## Update forty agents by waves under work, and kill one at each step of an update (root, after make image)
 	PROOF_UPDATES=1 $(VENV)/python -m pytest -q -s tests/image/test_program_updates_proof.py

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a command on today's container engines, whatever this machine has. It needs root, apt and Debian's keyring.
-#   scripts/engines.sh .venv/bin/python -m pytest -q tests/integration/test_pulls.py
+#   scripts/engines.sh .venv/bin/python -m pytest -q tests/integration/containers/test_pulls.py
 #   scripts/engines.sh bash                      a shell in which `docker` is Docker 28 or newer with the containerd image store
 #   scripts/engines.sh --podman bash             Podman 5 at /run/podman/podman.sock, and no Docker
 #   scripts/engines.sh --suite trixie --classic bash      what Debian 13 has: Docker 26 with the classic store, Podman 5.4

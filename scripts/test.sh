@@ -15,7 +15,7 @@ export PYTHONHASHSEED=0
 pytest() { .venv/bin/python -m pytest -q "$@"; }
 
 # What differs between engines: the stores of images, and the life of a container.
-on_old_engines=(tests/integration/test_{docker_workloads,own_engines,adopting,fetching,pulls}.py)
+on_old_engines=(tests/integration/{containers/test_{docker_workloads,own_engines,fetching,pulls},compose/test_adopting}.py)
 
 # The runs that this one starts add to its file.
 if [ -z "${FAILED_TWICE:-}" ]; then

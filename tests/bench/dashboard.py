@@ -15,7 +15,7 @@ from tests.bench import cluster
 from tests.bench.crowd import Crowd
 from tests.bench.measure import Figure, Plan
 from tests.bench.processes import MB
-from tests.integration.dashboard import CHROMIUM, Dashboard, chromium
+from tests.integration.browser import CHROMIUM, Dashboard, chromium
 
 _DEVICES = 1000
 #: As many as the page shows as cells, not as cards.

@@ -14,7 +14,7 @@ from tests.fleet.pythons import ROOT
 from tests.integration.harness import eventually
 from tests.integration.home import socket_on
 from tests.integration.namespaces import Host
-from tests.integration.test_python import make_wheel
+from tests.integration.python.test_python import make_wheel
 
 
 @pytest.fixture(autouse=True)

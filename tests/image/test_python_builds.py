@@ -17,7 +17,7 @@ from swarmlet.system import glibc
 from tests.image import programs
 from tests.integration.conftest import world  # noqa: F401 - a fixture
 from tests.integration.harness import Programs, World
-from tests.integration.test_python import make_wheel
+from tests.integration.python.test_python import make_wheel
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(300)]
 

@@ -10,7 +10,7 @@ import pytest
 from tests.image import rootfs
 from tests.image.boxes import NATIVE, absent, fleet
 from tests.integration.harness import eventually
-from tests.integration.test_python import make_wheel
+from tests.integration.python.test_python import make_wheel
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(rootfs.PATIENCE_S)]
 

@@ -13,8 +13,8 @@ import pytest
 
 from tests.image import rootfs
 from tests.image.boxes import READY, absent, fleet
+from tests.integration.deploy.test_templates import PASSWORD, SENSOR, Broker, deploy
 from tests.integration.harness import free_port
-from tests.integration.test_templates import PASSWORD, SENSOR, Broker, deploy
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(rootfs.PATIENCE_S)]
 

@@ -17,11 +17,11 @@ from typing import NamedTuple
 from swarmlet.errors import Exit
 from tests.integration import outages
 from tests.integration.asking import requested
+from tests.integration.coordinators.test_outranked import copy
 from tests.integration.harness import eventually
 from tests.integration.hostile import remount, take_room
 from tests.integration.namespaces import Host
 from tests.integration.storm_group import DISK_SIZE, StormGroup
-from tests.integration.test_outranked import copy
 
 #: Seconds in which another coordinator must decide once a fault shows, and those added for a busy machine.
 PROMISED_S, BUSY_S = 10.0, 5.0

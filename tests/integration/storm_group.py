@@ -10,8 +10,8 @@ from typing import Any
 from tests.integration.harness import eventually
 from tests.integration.hostile import small_disk
 from tests.integration.namespaces import Network
+from tests.integration.network.test_publish import SERVER
 from tests.integration.released import FAKETIME
-from tests.integration.test_publish import SERVER
 from tests.integration.three import NAMES, Three
 
 NODES = ("pi", "far")

@@ -1,7 +1,7 @@
 """The table of what runs otherwise than under Docker Compose. Pure.
 
 ``deploy`` warns from it, ``make docs`` writes it into ``docs/compose.md``, and
-``tests/integration/test_compose_oracle.py`` fails on a difference that is not in it.
+``tests/integration/compose/test_compose_oracle.py`` fails on a difference that is not in it.
 """
 
 from __future__ import annotations

@@ -1,0 +1,1 @@
+"""Compose files, with Docker Compose as the oracle."""

@@ -1,0 +1,1 @@
+"""Workloads that are containers, their images, and the engines that run them."""

@@ -1,0 +1,1 @@
+"""Several coordinators, and restores of the cluster."""

@@ -1,0 +1,1 @@
+"""Volumes, and their backups, restores and moves."""

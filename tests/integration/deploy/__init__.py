@@ -1,0 +1,1 @@
+"""Deploy files, their uploads, and rolling updates."""

@@ -1,0 +1,1 @@
+"""Tokens, discovery, pairing, and what strangers can reach."""

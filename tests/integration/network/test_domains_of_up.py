@@ -1,0 +1,37 @@
+"""Domains on the one machine of ``stratoswarm up``, with the mistakes of a first try."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.integration.harness import eventually
+from tests.integration.home import home_in
+from tests.integration.internet import Visitor, caddy, certificate
+from tests.integration.network.test_domains import server
+
+pytestmark = [pytest.mark.netns, pytest.mark.timeout(200)]
+
+
+def test_the_node_of_up_serves_domains_after_failed_starts_and_other_options(tmp_path: Path) -> None:
+    program = caddy()
+    with home_in(tmp_path) as home:
+        home.up(SWARM_READABLE_DIRS=str(Path(program).parent))
+        outside = home.host("outside")
+        for wrong in ("/no/caddy", "/nor/here"):
+            assert home.stratoswarm("domains", "on", "--program", wrong).returncode
+        root, _ = certificate(tmp_path, "DNS:authority.example")
+        authority = "--authority", "https://127.0.0.1:14000/dir", "--authority-root", str(root)
+        assert home.stratoswarm_ok("domains", "on", "--program", program, *authority) == "domains are on\n"
+        home.deploy({"app": "shop", "workloads": {"web": server("web", "shop.internal", home.own_node)}})
+        visitor = Visitor(outside, home.desk.address, home.stratoswarm_ok("domains", "root"))
+        eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain")
+
+        home.stratoswarm_ok("domains", "off")
+        assert home.view("domains")["proxy"] is None
+        eventually(lambda: not home.get(outside, visitor.address, 80), "closed ports")
+
+        home.stratoswarm_ok("domains", "on", "--program", program)
+        eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain again")
+        assert visitor.ask("https://shop.internal").json["name"] == "web"

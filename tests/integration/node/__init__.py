@@ -1,0 +1,1 @@
+"""An agent on its machine: start, disks, clocks, connection and gossip."""

@@ -1,0 +1,1 @@
+"""Workloads that are processes: their sandbox, output, files and health."""

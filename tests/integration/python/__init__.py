@@ -1,0 +1,1 @@
+"""The library, Python scripts, functions and Dask."""

@@ -1,0 +1,1 @@
+"""Released versions and their stored data, beside the current one."""
