@@ -13,6 +13,7 @@ from typing import IO, Final
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.names import few
 from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import with_zeros
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging
@@ -99,7 +100,7 @@ def write_backup(staged: Staging, file: IO[bytes]) -> str:
     for entry in staged.listing([_SOURCE]):
         if isinstance(entry, Entry) and entry.kind is EntryKind.FILE:
             name = entry.path.decode(errors="replace")
-            file.writelines(contents.of(entry))
+            file.writelines(with_zeros(entry, contents.of(entry)))
     file.flush()
     staged.discard()
     return name
