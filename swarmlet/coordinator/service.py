@@ -478,6 +478,7 @@ class Coordinator:
             cluster=self._cluster,
             state_writer=self._state_writer,
             on_changed=self._state_writer.on_changed,
+            until=self._state_writer.until,
             planning=self._planning,
             members=self._members,
             mint=self._mint,

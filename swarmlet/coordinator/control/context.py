@@ -92,6 +92,8 @@ class Services:
     state_writer: StateWriter
     #: Adds a listener, which is called after each command.
     on_changed: Callable[[Listener], None]
+    #: Waits until a condition holds; it is checked after each command.
+    until: Callable[[Callable[[], bool]], Awaitable[None]]
     cluster: ClusterState
     planning: SchedulerLoop
     members: Members

@@ -50,7 +50,7 @@ async def get(context: Context, ref: str, goal: Goal | None = None) -> WorkloadV
         services, workload_id = context.services, lookup.workload(context, ref).workload_id
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(HOLD_S):
-                await services.state_writer.until(lambda: _has_reached(services.cluster, workload_id, goal))
+                await services.until(lambda: _has_reached(services.cluster, workload_id, goal))
     return await with_other_tags(context.reader, show_workload(context, lookup.workload(context, ref)))
 
 

@@ -124,6 +124,7 @@ def services_of(parts, nodes: Nodes, mesh: QuietMesh) -> Services:
         cluster=parts.cluster,
         state_writer=parts.state_writer,
         on_changed=parts.state_writer.on_changed,
+        until=parts.state_writer.until,
         planning=parts.planning,
         members=nodes,
         mint=mint,

@@ -19,6 +19,7 @@ from swarmlet.coordinator.store.commands import Grant, LabelNode
 from swarmlet.coordinator.store.work_commands import PushImage, SetSecret
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import Goal
 from swarmlet.model.volumes import Kept
 from tests.unit.coordinator.api.test_api import WORK
 from tests.unit.coordinator.api.test_https_port import Outside, outside
@@ -182,6 +183,38 @@ async def test_what_is_outside_is_not_there(tmp_path, what) -> None:
                 assert (status == 404) == (what != "inside"), (route, status, text)
             # A refusal says again what was asked for.
             one.assert_silent(text.replace(node, "").replace(workload, ""))
+
+
+#: Values for each query parameter of those routes.
+PARAMETERS = {
+    "after": ("a",), "all": ("true",), "follow": ("false",), "limit": ("1",), "offset": ("0",),
+    "parts": ("true",), "port": ("80",), "previous": ("true",), "replica": ("0",), "since": ("1",),
+    "size": ("1",), "span": ("hour", "week"), "tail": ("1",), "view": ("brief",), "wait": tuple(Goal),
+    "watch": ("nodes",), "where": ("room==lab",),
+}  # fmt: skip
+
+
+async def test_no_parameter_of_an_open_route_causes_an_internal_error(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        for route in (route for route in ROUTES if route.part and route.path != "/v1/stream"):
+            path = _path(route, "lab-pi", "served")
+            for query in ("", *(f"?{name}={value}" for name in route.query for value in PARAMETERS[name])):
+                status, text = await one.say(route.method, path + query, BODIES.get(route.path))
+                assert status != 500, (route.method, path + query, text)
+                one.assert_silent(text)
+
+
+async def test_a_restricted_user_waits_for_a_workload_to_start(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        parts, mine = one.far.parts, await _run(one.far, one.token, name="mine")
+        replicas = parts.cluster.assignments.values
+        await parts.until(lambda: any(replica.workload_id == mine for replica in replicas()))
+        waiting = asyncio.create_task(one.say("GET", f"/v1/workloads/mine?wait={Goal.STARTED}"))
+        (replica,) = (replica for replica in replicas() if replica.workload_id == mine)
+        await parts.observe(replica.assignment_id, AssignmentState.RUNNING)
+        status, text = await waiting
+        assert status == 200, text
+        assert '"state":"running"' in (await one.say("GET", f"/v1/workloads/mine?wait={Goal.STARTED}"))[1]
 
 
 async def test_lists_counts_reasons_and_decisions_are_of_the_part_alone(tmp_path) -> None:
