@@ -137,4 +137,7 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
         raise RuntimeError("a join finished without credentials")
     if is_ephemeral_jti(claims.jti):
         await asyncio.to_thread(newcomer.vault.keep_token, newcomer.token)
+    engine = device.engine.report
+    if "docker" not in claims.allow and (engine.version or engine.closed):
+        steps.warn(step_texts.containers_not_allowed(joining.credentials.memory.name))
     return joining.credentials

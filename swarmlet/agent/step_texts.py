@@ -55,6 +55,16 @@ def unenforced(profile: Profile, limits: Mapping[str, float]) -> list[str]:
     ]
 
 
+def containers_not_allowed(name: str) -> str:
+    """Return the warning for a new node that has a container engine, and a token without ``docker``."""
+    from swarmlet.model.engine_access import GRANT  # noqa: PLC0415 - only at a join
+
+    return (
+        "this node will not run containers, because its token does not allow docker."
+        f"  To allow them, run this on the coordinator:  {GRANT.format(name=name)}"
+    )
+
+
 def capabilities(profile: Profile) -> tuple[str, ...]:
     """Return the capabilities of this device beyond running processes; the token may grant fewer (T8)."""
     offers = []

@@ -88,16 +88,20 @@ def turn_off(api: Api) -> bool:
 
 
 def _usual_node(api: Api) -> str:
-    """Return the node of ``stratoswarm up`` on this machine, or the only one."""
+    """Return the node of ``stratoswarm up``, on this machine or on the coordinator's, or the only one."""
     if api.data_dir and portable.IS_LINUX:
         from swarmlet.identity.store import look_at  # noqa: PLC0415 - only Linux has the native extension
 
         if identity := look_at(f"{os.path.realpath(api.data_dir)}/{coordinator_paths.NODE}"):
             return identity.memory.node_uid
-    names = [node.name for node in api.nodes.list().items if node.state is NodeState.READY]
+    ready = [node for node in api.nodes.list().items if node.state is NodeState.READY]
+    names, able = [node.name for node in ready], [node.name for node in ready if "ports" in node.capabilities]
+    local = [name for name in api.cluster.get().local_nodes if name in able]
+    if len(local) == 1:
+        return local[0]
     if len(names) != 1:
         detail = f"say to which node the ports 80 and 443 lead: {few(names, 8) or 'none is ready'}"
-        raise usage_error(detail, f"stratoswarm domains on {names[0] if names else 'NODE'}")
+        raise usage_error(detail, f"stratoswarm domains on {able[0] if len(able) == 1 else 'NODE'}")
     return names[0]
 
 

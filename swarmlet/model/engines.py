@@ -48,6 +48,10 @@ def untested(version: str | None) -> str:
     )
 
 
+#: Gives the agent's service access to the container engine.
+OPEN_TO_SERVICE = "sudo swarmlet join --at-boot --docker-host auto"
+
+
 class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The container engine of a node, as its agent reports it after a change.
 
@@ -56,12 +60,14 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         maps_root: Whether it gives containers another root than the machine's.
         architecture: The architecture of its containers, named as a node's; empty when it is unknown.
         is_old: Whether one answers that is too old to be used.
+        closed: A name of ``features.CLOSED_ENGINES`` if there is one that the agent's user may not use.
     """
 
     version: str | None = None
     maps_root: bool = False
     architecture: str = ""
     is_old: bool = False
+    closed: str = ""
 
 
 def usual_sockets(uid: int) -> tuple[str, ...]:

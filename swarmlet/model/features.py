@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.model.engines import EngineReport
 from swarmlet.model.spec import SAFE_SYSCTLS, ContainerOptions, Isolation, Mode, Network, is_root
 from swarmlet.model.steps import scratch_with_files
 from swarmlet.model.workload import Kind, WorkloadSpec, host_ports, stays_failed
@@ -349,6 +350,11 @@ UNGUARDED: Final = "unguarded"
 #: as root without a permission.
 MAPS_ROOT: Final = "maps-root"
 
+#: Sent by an agent that has a container engine and may not use it: as ``swarmlet.service``, or otherwise.
+CLOSED_TO_SERVICE: Final = "engine-closed-to-service"
+CLOSED_TO_USER: Final = "engine-closed-to-user"
+CLOSED_ENGINES: Final = (CLOSED_TO_SERVICE, CLOSED_TO_USER)
+
 #: Sent by an agent whose log lines the coordinator should keep (``SWARM_LOG_EXPORT``).
 EXPORTS: Final = "exports-logs"
 
@@ -361,25 +367,19 @@ _FIRST_FIELDS: Final = (
 
 
 def names(
-    *,
-    guarded: bool = True,
-    opens: bool = True,
-    exports: bool = False,
-    apart: bool = True,
-    maps_root: bool = False,
+    *, guarded: bool = True, opens: bool = True, exports: bool = False, apart: bool = True
 ) -> tuple[str, ...]:
-    """Return the features that the current agent sends in ``Hello``.
+    """Return the features that the current agent sends in ``Hello``, except those of its engine.
 
     Args:
         guarded: Whether a guard outlives the agent.
         opens: Whether its owner lets containers open ports of the device.
         exports: Whether the coordinator should keep the agent's log lines.
         apart: Whether the agent may change the routing of its machine.
-        maps_root: Whether the container engine gives containers another root than the machine's.
     """
     disabled = {*(() if opens else (OPENS,)), *(() if apart else (APART,))}
     enabled = (feature.name for feature in FEATURES if feature.name not in disabled)
-    flags = {UNGUARDED: not guarded, EXPORTS: exports, MAPS_ROOT: maps_root}
+    flags = {UNGUARDED: not guarded, EXPORTS: exports}
     return (*enabled, *(name for name, is_set in flags.items() if is_set))
 
 
@@ -390,7 +390,14 @@ def supported(features: Collection[str]) -> tuple[str, ...]:
 
 @cache
 def _all_names() -> tuple[str, ...]:
-    return names(guarded=False, exports=True, maps_root=True)
+    return (*names(guarded=False, exports=True), MAPS_ROOT, *CLOSED_ENGINES)
+
+
+def with_engine_flags(features: Collection[str], engine: EngineReport) -> tuple[str, ...]:
+    """Return an agent's features with those that describe its current container engine."""
+    others = {*features} - {MAPS_ROOT, *CLOSED_ENGINES}
+    closed = {engine.closed}.intersection(CLOSED_ENGINES)
+    return supported({*others, *closed, *([MAPS_ROOT] if engine.maps_root else [])})
 
 
 def needs(spec: WorkloadSpec) -> tuple[Feature, ...]:

@@ -35,6 +35,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     on other machines to ``api``; ``listeners`` are bound. ``notes`` describe unusual conditions in sentences.
     ``nodes`` and ``workloads`` count by state. With ``pairing``, devices without a token may ask to join.
     ``downloads`` are the processors for which a new device gets its agent from the coordinator.
+    ``local_nodes`` are the names of the nodes on the coordinator's machine, such as that of ``up``.
     """
 
     cluster_id: str
@@ -56,6 +57,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     pairing: bool = False
     downloads: tuple[str, ...] = ()
     api: tuple[str, ...] = ()
+    local_nodes: tuple[str, ...] = ()
     stats: dict[str, int] = msgspec.field(default_factory=dict)
 
 
@@ -237,6 +239,8 @@ class NodeView(View, frozen=True, kw_only=True):
     profile: Profile
     ailments: tuple[str, ...] = ()
     behind: str | None = None
+    #: The step that lets the node run containers, if it has an engine and may not use it.
+    engine_fix: str = ""
 
 
 class NodeList(View, frozen=True, kw_only=True):

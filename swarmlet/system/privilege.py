@@ -11,6 +11,8 @@ import stat
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from swarmlet.model.engines import OPEN_TO_SERVICE
+
 # ruff: noqa: S108 - this module refuses to use them
 #: Directories of a system: giving one to another user would break the machine, or open it.
 SYSTEM = frozenset(
@@ -143,7 +145,7 @@ def lacking(uid: int, gids: Sequence[int], socket: Socket, *, in_container: bool
 
 def lacking_in_unit(uid: int, path: str) -> str:
     """Return why the agent of ``swarmlet.service`` may not use the engine's socket, with the fix."""
-    return _forbidden(uid, path, "sudo swarmlet join --at-boot --docker-host auto")
+    return _forbidden(uid, path, OPEN_TO_SERVICE)
 
 
 def _forbidden(uid: int, path: str, fix: str) -> str:

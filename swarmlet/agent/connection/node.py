@@ -229,6 +229,12 @@ class Node:
         if self._workloads is None:  # the node only leaves
             raise RuntimeError("the node has no workloads to speak for")
         groups, updater = batches(self._workloads.observations()), self.updater
+        own_features = features.names(
+            guarded=not dies_with_container(has_waiter=updater is not None and updater.parent.waits),
+            opens=bool(self._dialer.config.host_ports),
+            apart=can_bar(),
+            exports=self._dialer.config.log_export == "cluster",
+        )
         return Hello(
             protocol=PROTOCOL_VERSION,
             version=__version__,
@@ -240,13 +246,7 @@ class Node:
             generation=self._workloads.generation,
             limits=self._dialer.config.limits(),
             observed=groups[0] if groups else (),
-            features=features.names(
-                guarded=not dies_with_container(has_waiter=updater is not None and updater.parent.waits),
-                opens=bool(self._dialer.config.host_ports),
-                apart=can_bar(),
-                exports=self._dialer.config.log_export == "cluster",
-                maps_root=self.engine.report.maps_root,
-            ),
+            features=features.with_engine_flags(own_features, self.engine.report),
             volumes=latest(self._workloads.volumes.kept()),
             updates=None if updater is None else updater.status(),
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),

@@ -21,6 +21,7 @@ from swarmlet.config.drop_privileges import engine_socket
 from swarmlet.hardware import engine
 from swarmlet.hardware.engine import EngineView, Lack
 from swarmlet.model.engines import PODMAN_SOCKET, UPDATE_ENGINE, EngineReport, untested
+from swarmlet.model.features import CLOSED_TO_SERVICE, CLOSED_TO_USER
 from swarmlet.system.capabilities import own_unit
 from swarmlet.system.privilege import Socket, lacking, lacking_in_unit
 
@@ -102,6 +103,13 @@ def _why_unusable(view: EngineView, paths: tuple[str, ...]) -> str:
     return f"containers cannot be run here: {view.reason}{fix}"
 
 
+def _closed_to(view: EngineView, paths: tuple[str, ...]) -> str:
+    """Return the feature that says who may not use this machine's engine, or an empty text."""
+    if view.version is not None or not _closed_socket(view, paths, engine_socket(paths)):
+        return ""
+    return CLOSED_TO_SERVICE if own_unit() == "swarmlet" else CLOSED_TO_USER
+
+
 def _closed_socket(view: EngineView, paths: tuple[str, ...], found: Socket | None) -> str:
     """Return the socket that only another user may use, or an empty text."""
     if found is not None:
@@ -134,6 +142,7 @@ class EngineWatch:
             engine.maps_root(view.path or self._docker_host),
             view.architecture,
             view.lack is Lack.OLD,
+            _closed_to(view, engine.paths(self._docker_host)),
         )
         #: A warning for the device's owner, or an empty text.
         self.warning = trouble_of(view, self._docker_host)

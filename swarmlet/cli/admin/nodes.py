@@ -139,6 +139,8 @@ def _python(node: NodeView) -> str:
 
 def _engine(node: NodeView) -> str:
     engine, other = node.profile.container_engine, node.profile.container_architecture
+    if node.engine_fix:
+        return f"it may not use {engine or 'its engine'}; next: {node.engine_fix}"
     return f"{engine}, for {other}" if engine and other else engine or "no engine answers"
 
 
@@ -273,6 +275,8 @@ def readmit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(node.name)
     allowed = f"; the cluster may use its {', '.join(node.capabilities)}" if allow else ""
     render.say(f"{node.name} {readmitted(node.state)}{allowed}")
+    if "docker" in allow and node.engine_fix:
+        render.warn(f"the agent on {node.name} may not use its container engine yet; next: {node.engine_fix}")
     return Exit.DONE
 
 

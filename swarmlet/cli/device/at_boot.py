@@ -219,6 +219,8 @@ def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -
         render.say(f"this device is {who} already; no token is needed or used")
         for note in status.notes:
             render.warn(note)
+    elif status.engine_fault:  # the join ran as root, and the service does not
+        render.warn(status.engine_fault)
     if not status.connected:
         render.warn(f"the agent is not connected yet, and goes on trying: {status.connection.why}")
     elif is_member:

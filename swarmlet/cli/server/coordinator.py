@@ -38,6 +38,7 @@ from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView, MintedView
 
 _JOIN_LINE_LIVES_S = 3600
+_ENGINE_MEANS = "the cluster may use Docker or Podman on the device, which gives it root there"
 _NODE_TIMEOUT_S = 10.0
 _UP = "the cluster is up:"
 _NAME = "stratoswarm"
@@ -144,7 +145,7 @@ def add_up(parser: Parser) -> None:
     parser.add_argument(
         "--no-root",
         action="store_true",
-        help="never let containers of a new node on this machine begin as root",
+        help="never let containers begin as root on this machine's new node, or with the printed token",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="run in the background;  stratoswarm down  stops it"
@@ -327,9 +328,7 @@ def _welcome(
     """Print that the cluster is up, and which arguments have no effect."""
     if args.name not in {_NAME, cluster.name}:
         render.warn(f"the cluster keeps its name {cluster.name}: --name is only for a new cluster")
-    # A file, the journal or a container's log keeps this output, and no live token may be there (T11).
-    on_terminal = sys.stdout.isatty() and not args.no_invitation
-    _announce(cluster, api, render, invite=founded and on_terminal)
+    _announce(args, cluster, api, render, founded=founded and not args.no_invitation)
     if (context := meant(args)) != LOCAL:
         step = f"unset {ACCESS} {ACCESS}_FILE" if context == ACCESS else f"stratoswarm context use {LOCAL}"
         render.warn(f"commands here are for the context {context}; next: {step}")
@@ -361,7 +360,7 @@ def _steps(args: argparse.Namespace, render: Renderer) -> at_boot.Steps:
         return is_new
 
     def announce(cluster: ClusterView, api: Api, founded: bool) -> None:
-        _announce(cluster, api, render, invite=founded and sys.stdout.isatty())
+        _announce(args, cluster, api, render, founded=founded)
 
     return at_boot.Steps(prepare, announce)
 
@@ -433,20 +432,26 @@ def _mint(api: Api, *, expires_s: int, allow: tuple[str, ...] = ()) -> tuple[str
     return seed.assemble(minted.signed), minted
 
 
-def _announce(cluster: ClusterView, api: Api, render: Renderer, *, invite: bool) -> None:
+def _announce(
+    args: argparse.Namespace, cluster: ClusterView, api: Api, render: Renderer, *, founded: bool
+) -> None:
     render.say(f"{_UP} {cluster.name}, {cluster.endpoints[0]}, key {cluster.fingerprint[:23]}...")
     for note in cluster.notes:
         render.warn(note)
-    if invite:
-        token, minted = _mint(api, expires_s=_JOIN_LINE_LIVES_S)
+    allow = ("docker", *(["no-root"] if args.no_root else []))
+    create = f"stratoswarm cluster create-join-token --allow {','.join(allow)}"
+    # A file, the journal or a container's log keeps this output, and no live token may be there (T11).
+    if founded and sys.stdout.isatty():
+        token, minted = _mint(api, expires_s=_JOIN_LINE_LIVES_S, allow=allow)
         render.say("to join one device within an hour, run on it:")
         if minted.installer is not None:
             render.out(join_command.curl(minted.installer, token))
             render.say("or, where swarmlet is installed:")
         render.out(f"swarmlet join --token {token}")
-        render.say(f"(token {minted.jti[:12]}; for more devices:  stratoswarm cluster create-join-token)")
+        render.say(f"this token ({minted.jti[:12]}) allows containers: {_ENGINE_MEANS}")
+        render.say(f"to join more devices: {create}")
     else:
-        render.say("to join a device: stratoswarm cluster create-join-token")
+        render.say(f"to join a device: {create}")
     render.say("next: stratoswarm nodes ls, or in a browser:  stratoswarm ui")
 
 
@@ -470,7 +475,7 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
         output = Path(log).read_text(errors="replace")
         if _UP in output:
             api = Api(socket_of(directory))
-            _announce(api.cluster.get(), api, render, invite=founded)
+            _announce(args, api.cluster.get(), api, render, founded=founded)
             _pass_on_node(output, render)
             render.say(f"the cluster runs in the background (process {child.pid}, log {log})")
             render.say("to stop it: stratoswarm down")

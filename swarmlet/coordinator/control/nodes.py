@@ -30,6 +30,7 @@ from swarmlet.coordinator.views.nodes import (
     node_view,
     two_speak,
 )
+from swarmlet.coordinator.views.unused_engines import unused_engine_notes, with_engine_fix
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.constraints import Constraint, explain
@@ -66,7 +67,7 @@ async def round_trip(context: Context, ref: str, other_ref: str) -> RoundTripVie
 def show_node(context: Context, row: NodeRecord) -> NodeView:
     """Return a node's view."""
     services, uid = context.services, row.node_uid
-    return node_view(
+    view = node_view(
         services.cluster.with_reported_devices(row),
         services.cluster.live_on(uid),
         services.members.heartbeats([uid]).get(uid),
@@ -76,6 +77,7 @@ def show_node(context: Context, row: NodeRecord) -> NodeView:
         services.cluster.ailments.get(uid, ()),
         services.node_updates.version,
     )
+    return with_engine_fix(view, services.cluster)
 
 
 async def listing(
@@ -132,7 +134,8 @@ def _shown_nodes(
         )
         if brief:
             return [node_row(*facts, ailments, now_ms, newest) for facts, ailments in entries]
-        return [node_view(*facts, now_ms, ailments, newest) for facts, ailments in entries]
+        views = (node_view(*facts, now_ms, ailments, newest) for facts, ailments in entries)
+        return [with_engine_fix(view, services.cluster) for view in views]
 
     return show
 
@@ -146,7 +149,11 @@ def _node_list(context: Context, next_page: Next) -> NodeList:
         for node in sorted(suspected, key=paging.NODES.key)
         if node.state not in PAST
     ]
-    return NodeList(items=(), notes=(*services.troubles(), *warnings), next=next_page)
+    return NodeList(
+        items=(),
+        notes=(*services.troubles(), *warnings, *unused_engine_notes(services.cluster)),
+        next=next_page,
+    )
 
 
 # ---- changes

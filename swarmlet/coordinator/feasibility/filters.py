@@ -18,6 +18,7 @@ from swarmlet.coordinator.feasibility.facts import CPU_LIMIT, MEMORY_LIMIT, Dema
 from swarmlet.link.messages import MOST_ASSIGNMENTS
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
+from swarmlet.model.engine_access import UnusedEngine, unused_engine
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
 from swarmlet.model.features import SHARES, UNGUARDED, lacking
 from swarmlet.model.health import Health
@@ -120,6 +121,8 @@ def _guard(demand: Demand, facts: NodeFacts) -> str | None:
 def _capability(demand: Demand, facts: NodeFacts) -> str | None:
     if not demand.kind.needs_engine:
         return None
+    if not facts.forgotten and (unused := unused_engine_of(facts)):
+        return f"{unused.why}: {unused.fix.format(name='NODE')}"
     if not facts.engine:
         too_old = f"its container engine is too old: API {api_text(OLDEST_API)} or newer is needed"
         return too_old if facts.old_engine else "no container engine answers there"
@@ -129,6 +132,11 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
         return "containers may not begin as root there: stratoswarm nodes grant NODE --allow root"
     missing = next((right for right in demand.rights if right not in facts.rights), None)
     return None if missing is None else f"its owner does not allow {missing}"
+
+
+def unused_engine_of(facts: NodeFacts) -> UnusedEngine | None:
+    """Return what keeps nodes with these facts from the container engine that they have."""
+    return unused_engine(answers=facts.engine, is_allowed=facts.docker, features=facts.features)
 
 
 def _not_allowed(capability: str, facts: NodeFacts) -> str:

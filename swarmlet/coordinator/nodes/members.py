@@ -50,7 +50,7 @@ from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import AnyTarget
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.features import MAPS_ROOT, supported
+from swarmlet.model.features import supported, with_engine_flags
 from swarmlet.model.health import Reading
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
@@ -283,10 +283,8 @@ class Members:
 
     async def _record_engine(self, peer: Peer, engine: EngineReport) -> None:
         """Record that a node's container engine came, went or changed."""
-        features = set(self._cluster.features.get(peer.node_uid, ())) - {MAPS_ROOT}
-        self._cluster.put_features(
-            peer.node_uid, supported({*features, MAPS_ROOT} if engine.maps_root else features)
-        )
+        features = self._cluster.features.get(peer.node_uid, ())
+        self._cluster.put_features(peer.node_uid, with_engine_flags(features, engine))
         self.on_lent()
         await self._record_profile(peer, engine_command, engine)
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.feasibility.absent_agents import at_best
 from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, Usage, demand_of
-from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet
+from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet, unused_engine_of
 from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -23,7 +23,7 @@ from swarmlet.model.cloud import LABELS as CLOUD_LABELS
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
-from swarmlet.model.features import APART, OPENS
+from swarmlet.model.features import APART, CLOSED_ENGINES, OPENS
 from swarmlet.model.features import names as every_feature
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
@@ -167,6 +167,8 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
     """Return a step that is enough for one of the nodes, or an empty text."""
     if not len(cluster.groups):
         return "stratoswarm cluster create-join-token"
+    if step := _engine_remedy(cluster, demand):
+        return step
     for cure in _CURES:
         for facts, groups in _ready_first(cluster):
             if not _would_fit(demand, cure.cured(facts)):
@@ -180,6 +182,22 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
         or _class_remedy(cluster, demand)
         or _machine_remedy(cluster, demand)
     )
+
+
+def _engine_remedy(cluster: ClusterState, demand: Demand) -> str:
+    """Return the step that lets a node use an engine which is closed to its agent."""
+    for facts, groups in _ready_first(cluster) if demand.kind.needs_engine else ():
+        unused = None if facts.engine else unused_engine_of(facts)
+        opened = facts._replace(
+            engine=True,
+            docker=True,
+            root=facts.root or not facts.docker,
+            features=tuple(name for name in facts.features if name not in CLOSED_ENGINES),
+        )
+        if unused and _would_fit(demand, opened):
+            for node in _nodes_meeting(cluster, demand, groups):
+                return unused.fix.format(name=node.name)
+    return ""
 
 
 def _device_remedy(cluster: ClusterState, demand: Demand) -> str:

@@ -66,12 +66,18 @@ async def overview(
         lease_ms=facts.lease_ms,
         pairing=facts.pairing,
         downloads=facts.downloads,
+        local_nodes=_local_nodes(cluster),
         nodes=nodes,
         workloads=workloads,
         notes=(*facts.notes, *_first(map(str, lost_volume_notes(cluster))), *_first(_failed_pulls(cluster))),
         reassignment_suspended=planning.suspended,
         stats=stats(),
     )
+
+
+def _local_nodes(cluster: ClusterState) -> tuple[str, ...]:
+    groups = (group for facts, kind in cluster.groups.kinds() if facts.here for group in kind)
+    return tuple(sorted(node.name for group in groups for node in group.node_refs))
 
 
 def _first(notes: Iterable[str]) -> list[str]:

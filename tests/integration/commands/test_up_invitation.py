@@ -34,7 +34,7 @@ def test_a_log_gets_the_command_that_makes_a_token_and_no_token(world: World) ->
     with log.open("wb") as file:
         started = subprocess.Popen(up(world), stdin=subprocess.DEVNULL, stdout=file, stderr=file)
     eventually(lambda: "next: stratoswarm nodes ls" in log.read_text(), "the cluster being up")
-    assert "stratoswarm cluster create-join-token" in log.read_text()
+    assert "stratoswarm cluster create-join-token --allow docker\n" in log.read_text()
     assert "swarm_join_" not in log.read_text()
     assert world.stratoswarm("down").returncode == 0
     started.wait(20)
@@ -44,6 +44,9 @@ def test_a_person_gets_the_line_that_joins_a_device(world: World) -> None:
     started = Terminal(up(world), world.directory)
     eventually(lambda: started.shows("next: stratoswarm nodes ls"), "the cluster being up")
     assert "swarmlet join --token swarm_join_" in started.text
+    assert "allows containers" in started.text
+    world.token()
+    assert sorted(token["allow"] for token in world.ask("/v1/tokens")["items"]) == [[], ["docker", "root"]]
     assert world.stratoswarm("down").returncode == 0
     started.process.wait(20)
     started.close()

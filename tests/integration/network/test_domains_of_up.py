@@ -19,11 +19,14 @@ def test_the_node_of_up_serves_domains_after_failed_starts_and_other_options(tmp
     with home_in(tmp_path) as home:
         home.up(SWARM_READABLE_DIRS=str(Path(program).parent))
         outside = home.host("outside")
+        home.device("attic", token=home.token("--allow", "ports"))
+        home.wait_state("attic", "ready")
         for wrong in ("/no/caddy", "/nor/here"):
             assert home.stratoswarm("domains", "on", "--program", wrong).returncode
         root, _ = certificate(tmp_path, "DNS:authority.example")
         authority = "--authority", "https://127.0.0.1:14000/dir", "--authority-root", str(root)
         assert home.stratoswarm_ok("domains", "on", "--program", program, *authority) == "domains are on\n"
+        assert home.ask("/v1/cluster")["local_nodes"] == [home.own_node]
         home.deploy({"app": "shop", "workloads": {"web": server("web", "shop.internal", home.own_node)}})
         visitor = Visitor(outside, home.desk.address, home.stratoswarm_ok("domains", "root"))
         eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain")

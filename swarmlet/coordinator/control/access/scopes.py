@@ -77,7 +77,7 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         nodes, workloads = await counts(section)
         return changed(
             await whole.overview(), nodes=nodes, workloads=workloads, endpoints=(), listeners=(), notes=(),
-            directory="", stats={}, pairing=False, reassignment_suspended=None,
+            directory="", local_nodes=(), stats={}, pairing=False, reassignment_suspended=None,
         )  # fmt: skip
 
     return replace(

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.deployments import project_volumes
 from swarmlet.coordinator.scheduling.colocation import (
     AppPlacement,
+    Best,
     best_node,
     best_place,
     current_seat,
@@ -173,6 +174,21 @@ def seat_for(
         return AppPlacement(cluster.nodes[best.pick.node_uid], runs_on(app))
     if best.may_come:
         return AppPlacement(None, best.reason)
-    each_fits = len(together) > 1 and all(best_node(pool, [(spec, 1)]).pick for spec in together)
-    advice = _SPREAD if each_fits else remedy(cluster, best.demand) or "stratoswarm nodes ls"
-    raise error(Code.NO_NODE_FOR_APPLICATION, app=app, workloads=names, reasons=best.reason, hint=advice)
+    reasons, advice = _why_no_seat(cluster, pool, together, best)
+    raise error(Code.NO_NODE_FOR_APPLICATION, app=app, workloads=names, reasons=reasons, hint=advice)
+
+
+def _why_no_seat(
+    cluster: ClusterState, pool: NodePool, together: Sequence[WorkloadSpec], best: Best
+) -> tuple[str, str]:
+    """Return why no node takes all of these workloads, and the next step."""
+    alone = ((spec, best_node(pool, [(spec, 1)])) for spec in together)
+    unfit = next(((spec, result) for spec, result in alone if result.pick is None), None)
+    if unfit is None and len(together) > 1:
+        return best.reason, _SPREAD
+    if (advice := remedy(cluster, best.demand)) or unfit is None or len(together) == 1:
+        return best.reason, advice or "stratoswarm nodes ls"
+    # Constraints that contradict each other would hide why this workload cannot run anywhere.
+    spec, result = unfit
+    reasons = f"{spec.own_name} does not fit even alone: {result.reason}"
+    return reasons, remedy(cluster, result.demand) or "stratoswarm nodes ls"

@@ -135,7 +135,12 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
             "n: containers may not begin as root there: stratoswarm nodes grant NODE --allow root",
             "stratoswarm nodes grant n --allow root",
         ),
-        ((), (), "n: its token did not allow docker", "stratoswarm nodes grant n --allow docker,root"),
+        (
+            (),
+            (),
+            "n: its token did not allow docker: stratoswarm nodes grant NODE --allow docker,root",
+            "stratoswarm nodes grant n --allow docker,root",
+        ),
         (("docker", "root"), (), "", ""),
         (("docker",), (MAPS_ROOT,), "", ""),
     ],
