@@ -2,7 +2,7 @@
 version: 2
 updates:
   - package-ecosystem: github-actions
-    directories: [/, /.github/actions/build-image]
+    directories: [/, /.github/actions/build-image, /.github/actions/toolchain]
     schedule: { interval: weekly }
     cooldown: { default-days: 7 }
     groups: { actions: { patterns: ["*"] } }

@@ -4,7 +4,7 @@
 # The agent reads it until the device has joined. Leave the file there, because the container mounts it.
 services:
   swarmlet:
-    image: stratoswarm/swarmlet:latest
+    image: localhost/swarmlet:latest
     container_name: swarmlet
     command: ["join", "--token-file", "/run/secrets/token"]
     # To find the cluster on the network. On Docker Desktop leave it out: there the host is a virtual machine.

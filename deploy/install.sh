@@ -9,7 +9,7 @@ usage: sh install.sh [--token-file FILE] [--wheels DIR] [--coordinator] [--docke
        sh install.sh --uninstall
 
   --token-file FILE  the join token; it is copied to /etc/swarmlet/token, for root alone;  -  reads standard input
-  --wheels DIR       take swarmlet and all it needs from this folder, without a network; else from PyPI
+  --wheels DIR       take swarmlet and all it needs from this folder, without a network; else build this checkout
   --coordinator      install the cluster's side too, and its unit stratoswarm.service
   --docker           let the agent use Docker, for workloads that are containers; it then runs as root
   --uninstall        remove what was installed; the identity and the settings stay, and it says where
@@ -60,17 +60,21 @@ fi
 # ---- the program
 
 [ -z "$wheels" ] || [ -d "$wheels" ] || fail "there is no folder $wheels" 'name one that holds wheels, or leave --wheels out'
+# Never by its name from PyPI: what is there need not be this checkout's, or ours at all.
+[ -n "$wheels" ] || [ -e "$here/../pyproject.toml" ] ||
+  fail 'this folder is not in a checkout of Swarmlet, so there is nothing to install' "sh $0 --wheels DIR"
 python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
   fail 'Python 3.11 or newer is needed' 'apt-get install python3 python3-venv'
 python3 -c 'import ensurepip' 2>/dev/null || fail 'this Python cannot make virtual environments' 'apt-get install python3-venv'
 umask 022
 mkdir -p "$root$venv" "$root/usr/local/bin" "$root$units"
 python3 -m venv "$root$venv"
-what=swarmlet${coordinator:+[coordinator]}
+if [ -n "$wheels" ]; then what=swarmlet; else what=$(dirname "$here"); fi
+what=$what${coordinator:+[coordinator]}
 "$root$venv/bin/python" -m pip install --quiet --disable-pip-version-check --upgrade \
   ${wheels:+--no-index --find-links "$wheels"} "$what" ||
   fail "pip could not install $what" 'see what it said above; with --wheels everything must be in the folder'
-say "installed $("$root$venv/bin/swarmlet" --version) in $venv from ${wheels:-PyPI}"
+say "installed $("$root$venv/bin/swarmlet" --version) in $venv from ${wheels:-this checkout}"
 
 # A new unit would found a second, empty cluster beside one that somebody has started by  stratoswarm up.
 if [ -n "$coordinator" ] && [ -z "$root" ] && [ ! -e /var/lib/stratoswarm ]; then

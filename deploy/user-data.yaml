@@ -3,6 +3,8 @@
 # cloud-init. The device joins at its first boot. If the memory control group is off, as in
 # Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.
 # The token admits one device until it expires.
+# The device needs Python,
+# and its wheel from  make wheels  as /opt/wheels/swarmlet-0.4.0-*.whl.
 package_update: true
 packages: [python3-venv]
 write_files:
@@ -95,7 +97,7 @@ runcmd:
     rm -rf /usr/local/lib/swarmlet # a power cut may have left half an installation
     # Until a device without a clock has the time, apt and pip refuse what they fetch.
     until python3 -m venv /usr/local/lib/swarmlet &&
-      /usr/local/lib/swarmlet/bin/pip install --quiet swarmlet &&
+      /usr/local/lib/swarmlet/bin/pip install --quiet /opt/wheels/swarmlet-0.4.0-*.whl &&
       ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet; do
       sleep 20
       dpkg --configure -a || true

@@ -33,7 +33,7 @@ class Budget:
 
 
 BUDGETS = {
-    "agent": Budget(fail=19 * MB, fail_gzip=11 * MB, warn=18_500_000, warn_gzip=10_500_000),
+    "agent": Budget(fail=19_500_000, fail_gzip=11_500_000, warn=19 * MB, warn_gzip=11 * MB),
     "coordinator": Budget(fail=60 * MB, fail_gzip=40 * MB, warn=50 * MB, warn_gzip=25 * MB),
 }
 

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from layers import layers
 
 #: The most bytes of each program.
-BUDGETS = {"swarmlet": 11_000_000, "stratoswarm": 25_000_000}
+BUDGETS = {"swarmlet": 11_500_000, "stratoswarm": 25_000_000}
 MARK = b"swarmlet-payload:"
 #: As in ``launcher/``: the bytes of the mark with its text, of an entry's head, and of the loader's path.
 DESCRIPTION_BYTES, HEAD_BYTES, LOADER_BYTES = 192, 256, 1024

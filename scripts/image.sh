@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # image.sh TARGET PLATFORM...: builds a target of Dockerfile.multiarch for each platform, loads it into the engine and
 # holds it to its budget. `here` is this machine's platform. Sets up what is missing (base image, buildx) before it compiles anything.
-#   agent        stratoswarm/swarmlet:latest      (others: :latest-arm64, :latest-armv7)
+#   agent        stratoswarm/swarmlet:latest      (others: :latest-arm64, :latest-armv7), also as localhost/swarmlet
 #   coordinator  stratoswarm/coordinator:latest
 #
 #   IMAGE_TAG            another name for the image
@@ -42,6 +42,8 @@ for platform in "$@"; do
     printf "image: the builder's cache is broken; everything is built anew\n" >&2
     build --no-cache
   fi
+  # The name that the commands of an unpublished build print (swarmlet/published.py).
+  [ "$target" != agent ] || [ -n "${IMAGE_TAG:-}" ] || docker tag "$tag" "localhost/swarmlet:${tag##*:}"
   printf 'image: %s for %s, built in %d s\n' "$tag" "$platform" $((SECONDS - started))
   saved=${IMAGE_SAVE:-$work/image.tar}
   docker save --output "$saved" "$tag"

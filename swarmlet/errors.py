@@ -613,7 +613,7 @@ class Code:
     EXTRA_MISSING: Final = _entry(
         "SWL-403", UsageError, Exit.USAGE,
         "{feature} needs the package {package}, which is not installed",
-        NOTHING, "pip install 'swarmlet[{extra}]'",
+        NOTHING, "install Swarmlet again with its extra {extra}",
     )
     INTERFACE_UNUSABLE: Final = _entry(
         "SWL-404", ConfigError, Exit.USAGE,
@@ -1461,8 +1461,8 @@ class Code:
         "SWL-737", WorkError, Exit.FAILED,
         "the coordinator has no agents to hand out, so no line can install one",
         "the token that was made for the line is revoked",
-        "put the files swarmlet-PROCESSOR and their .sig (of a release, or of  make programs) beside the"
-        " program stratoswarm or into STRATOSWARM_AGENTS_DIR; or use  --output docker",
+        "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (of a"
+        " release, or of  make programs) into STRATOSWARM_AGENTS_DIR; or use  --output docker",
     )
     NODE_NAME_TAKEN: Final = _entry(
         "SWL-738", UsageError, Exit.USAGE,

@@ -6,14 +6,19 @@ An ordinary run tries the same inputs every time, so that a rare input fails no 
 
 from __future__ import annotations
 
+import gc
 import os
 import random
+import signal
 import subprocess
 import sys
+from collections.abc import Generator
 
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+
+pytest_plugins = ["tests.tiers.plugin"]
 
 
 def _seed_of(text: str) -> int:
@@ -31,9 +36,20 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def _isolate() -> None:
+    """Hide from the tests how they were started, and the Swarmlet that the user may have set up."""
+    for name in [name for name in os.environ if name.startswith(("SWARM_", "STRATOSWARM_"))]:
+        del os.environ[name]
+    os.environ["SWARM_CLOUD"] = "off"  # a machine that runs the tests may be in a cloud itself
+    # Programs inherit the signals that  nohup  or  &  ignores. They do not inherit a handler.
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler if number == signal.SIGINT else lambda *_: None)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Set how Hypothesis draws examples, before any test is imported."""
-    os.environ["SWARM_CLOUD"] = "off"  # a machine that runs the tests may be in a cloud itself
+    _isolate()
     explores = config.getoption("--explore") > 0
     settings.register_profile(
         "swarmlet",
@@ -48,6 +64,17 @@ def pytest_configure(config: pytest.Config) -> None:
     if not explores:
         # Hypothesis also draws the literals of all imported modules: any change would change the examples.
         pytest.MonkeyPatch().setattr(providers, "is_local_module_file", lambda _path: False)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector from scanning all modules and tests again and again; they stay anyway."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture

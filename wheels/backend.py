@@ -35,7 +35,7 @@ __all__ = [
 
 OLDEST_RUST = (1, 85)
 NO_BUILD = (
-    "ready wheels for x86_64, ARM64 and ARMv7 need no build: python3 -m pip install --upgrade pip swarmlet"
+    "a release has wheels for x86_64, ARM64 and ARMv7; an old pip may not see them: pip install --upgrade pip"
 )
 
 

@@ -19,13 +19,15 @@ from typing import Any
 import elf
 import source
 
-MAX_BYTES = 4 * 1000 * 1000
+#: The Python package with the dashboard takes 3 MB of this, and the library less than 2.
+MAX_BYTES = 5_500_000
 LIBRARY = "swarmlet/_native.abi3.so"
 #: What each C library's wheels may ask to be loaded: the C library itself, in its parts, and its loader.
 GLIBC_LIBRARIES = re.compile(
     r"(libc|libm|libdl|libpthread|librt)\.so\.\d+|ld-linux(-x86-64|-aarch64|-armhf)\.so\.\d"
 )
-MUSL_LIBRARIES = re.compile(r"libc\.so")
+#: zig uses the first name, and Alpine, where cibuildwheel links, the second.
+MUSL_LIBRARIES = re.compile(r"libc\.so|libc\.musl-(x86_64|aarch64|armv7)\.so\.1")
 _FILE_NAME = re.compile(r"(?P<name>\w+)-(?P<version>[^-]+)-cp311-abi3-(?P<platform>\w+)\.whl")
 _PLATFORM = re.compile(r"(?P<libc>many|musl)linux_(?P<major>\d+)_(?P<minor>\d+)_(?P<arch>\w+)")
 #: A source file where builds happen. Texts lie end to end in a library: only well-known places can be told.

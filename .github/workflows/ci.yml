@@ -1,5 +1,5 @@
-# What a developer runs, on a clean machine: linters, all tests, the amd64 image. As root, so that the tests with network
-# namespaces, sandboxes and containers run too.
+# What a developer runs, on a clean machine: linters, the amd64 image, one wheel and the tests. As root, so that the tests with
+# network namespaces, sandboxes and containers run too.
 name: ci
 
 on:
@@ -7,11 +7,16 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      tests:
+        description: The value all runs every area, and not only those that changed
+        type: string
+        required: true
 
 permissions: {}
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.ref }}-${{ inputs.tests }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -25,9 +30,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with:
-          python-version: "3.11"
+      - uses: ./.github/actions/toolchain
       # actionlint is a program that pip fetches while it installs: in no developer's environment, but here.
       - name: Lint the workflows
         run: |
@@ -35,4 +38,6 @@ jobs:
           "$RUNNER_TEMP/actionlint/bin/pip" install --quiet --require-hashes --requirement .github/requirements/actionlint.txt
           "$RUNNER_TEMP/actionlint/bin/actionlint"
       - name: Lint, build the image within its budget, test
-        run: sudo env "PATH=$PATH" "HOME=$HOME" "LD_LIBRARY_PATH=${LD_LIBRARY_PATH:-}" CI=true bash .ci/run
+        run: sudo env "PATH=$PATH" "HOME=$HOME" "LD_LIBRARY_PATH=${LD_LIBRARY_PATH:-}" CI=true bash .ci/run "$TESTS"
+        env:
+          TESTS: ${{ inputs.tests }}

@@ -11,11 +11,19 @@ on:
   workflow_call:
     inputs:
       publish:
-        description: The version under which the images are pushed, with the wheels of this run inside
+        description: The version under which the images are pushed
         type: string
         required: true
       release-key:
         description: The public key that signed the programs of this run, whose updates the images take
+        type: string
+        required: true
+      downloads:
+        description: The URL of the release's files, for swarmlet/published.py
+        type: string
+        required: true
+      repository:
+        description: The repository of the agent's image, for swarmlet/published.py
         type: string
         required: true
     secrets:
@@ -55,7 +63,7 @@ jobs:
           target: ${{ matrix.target }}
           platform: ${{ matrix.platform }}
 
-  # The same in a release, with the wheels that are published and with the right to push.
+  # The same in a release, with the right to push. What arrived in the registry is measured again before it gets a tag.
   push:
     name: push ${{ matrix.target }} ${{ matrix.platform }}
     if: inputs.publish
@@ -64,6 +72,9 @@ jobs:
     permissions:
       contents: read # to check out
       packages: write # to push
+    env: # for both builds below, so that the second one takes the layers of the first
+      VERSION: ${{ inputs.publish }}
+      RELEASE_KEY: ${{ inputs.release-key }}
     strategy:
       matrix:
         include:
@@ -76,14 +87,11 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Take the wheels that are published
-        uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
-        with:
-          pattern: wheel-cp311-musllinux_*
-          path: wheels
-          merge-multiple: true
-      # They were built from this commit; the image's build takes no wheel that is older than its source.
-      - run: touch wheels/swarmlet-*.whl
+      - name: Mark the build as published, if this is a release
+        run: python3 scripts/release/stamp.py "$DOWNLOADS" "$REPOSITORY"
+        env:
+          DOWNLOADS: ${{ inputs.downloads }}
+          REPOSITORY: ${{ inputs.repository }}
       - name: Take the agents that a coordinator hands out
         uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
@@ -109,9 +117,18 @@ jobs:
           TARGET: ${{ matrix.target }}
           PLATFORM: ${{ matrix.platform }}
           IMAGE: ${{ matrix.image }}
-          VERSION: ${{ inputs.publish }}
           REVISION: ${{ github.sha }}
-          RELEASE_KEY: ${{ inputs.release-key }}
+      - name: Hold what was pushed to its budget, and start it
+        run: |
+          pushed=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/$IMAGE@$(cat digest)
+          docker pull --quiet --platform "$PLATFORM" "$pushed"
+          docker save --output pushed.tar "$pushed"
+          python3 image/gate.py --platform "$TARGET $PLATFORM" --budget "$TARGET" pushed.tar
+          docker run --rm --platform "$PLATFORM" "$pushed" --version
+        env:
+          TARGET: ${{ matrix.target }}
+          PLATFORM: ${{ matrix.platform }}
+          IMAGE: ${{ matrix.image }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: digest-${{ matrix.target }}-${{ matrix.short }}
@@ -176,7 +193,7 @@ jobs:
         env:
           NAME: ${{ steps.merge.outputs.name }}
           DIGEST: ${{ steps.merge.outputs.digest }}
-      # The name that recipes and documents have. The list of manifests is copied as it is, so the digest stays.
+      # The name that the join commands of such a release print. The list of manifests is copied as it is, so the digest stays.
       - name: Push it to Docker Hub too
         run: |
           name=docker.io/stratoswarm/$IMAGE

@@ -22,6 +22,8 @@ jobs:
       contents: read # to check out
     outputs:
       version: ${{ steps.version.outputs.version }}
+      downloads: ${{ steps.places.outputs.downloads }}
+      repository: ${{ steps.places.outputs.repository }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -44,6 +46,15 @@ jobs:
             exit 1
           fi
           printf 'version=%s\n' "$version" >>"$GITHUB_OUTPUT"
+      - id: places
+        name: Say where it will be published
+        run: |
+          repository=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/swarmlet
+          if [ "$HAS_DOCKER_HUB" = true ]; then repository=docker.io/stratoswarm/swarmlet; fi
+          downloads=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME
+          printf 'downloads=%s\nrepository=%s\n' "$downloads" "$repository" >>"$GITHUB_OUTPUT"
+        env:
+          HAS_DOCKER_HUB: ${{ secrets.DOCKERHUB_TOKEN != '' }} # zizmor: ignore[secrets-outside-env] only whether it is set
 
   ci:
     name: ci
@@ -51,6 +62,8 @@ jobs:
     permissions:
       contents: read # to check out
     uses: ./.github/workflows/ci.yml
+    with:
+      tests: all
 
   wheels:
     name: wheels
@@ -58,6 +71,9 @@ jobs:
     permissions:
       contents: read # to check out
     uses: ./.github/workflows/wheels.yml
+    with:
+      downloads: ${{ needs.version.outputs.downloads }}
+      repository: ${{ needs.version.outputs.repository }}
 
   programs:
     name: programs
@@ -75,6 +91,11 @@ jobs:
           persist-credentials: false
       - name: Register an emulator, to try the programs
         run: sudo apt-get update -qq && sudo apt-get install -yqq --no-install-recommends qemu-user-static
+      - name: Mark the build as published
+        run: python3 scripts/release/stamp.py "$DOWNLOADS" "$REPOSITORY"
+        env:
+          DOWNLOADS: ${{ needs.version.outputs.downloads }}
+          REPOSITORY: ${{ needs.version.outputs.repository }}
       - id: programs
         name: Build, sign and try them
         run: |
@@ -89,10 +110,17 @@ jobs:
           printf 'key=%s\n' "$(image/sign.sh "$SWARMLET_SIGNING_KEY")" >>"$GITHUB_OUTPUT"
         env:
           KEY: ${{ secrets.SWARMLET_SIGNING_KEY }}
+      - name: Write the one-line installer
+        run: python3 scripts/release/installer.py dist/programs "$VERSION" "$DOWNLOADS"
+        env:
+          VERSION: ${{ needs.version.outputs.version }}
+          DOWNLOADS: ${{ needs.version.outputs.downloads }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: programs
-          path: dist/programs/*-*
+          path: |
+            dist/programs/*-*
+            dist/programs/install.sh
           if-no-files-found: error
           retention-days: 1
 
@@ -108,6 +136,8 @@ jobs:
     with:
       publish: ${{ needs.version.outputs.version }}
       release-key: ${{ needs.programs.outputs.key }}
+      downloads: ${{ needs.version.outputs.downloads }}
+      repository: ${{ needs.version.outputs.repository }}
     secrets:
       DOCKERHUB_TOKEN: ${{ secrets.DOCKERHUB_TOKEN }}
 

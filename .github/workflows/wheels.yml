@@ -10,6 +10,15 @@ on:
   pull_request:
     paths: [native/**, wheels/**, swarmlet/system/**, Cargo.*, pyproject.toml, .github/workflows/wheels.yml, .github/requirements/cibuildwheel.txt]
   workflow_call:
+    inputs:
+      downloads:
+        description: The URL of the release's files, for swarmlet/published.py
+        type: string
+        required: true
+      repository:
+        description: The repository of the agent's image, for swarmlet/published.py
+        type: string
+        required: true
 
 permissions: {}
 
@@ -49,6 +58,11 @@ jobs:
           image: docker.io/tonistiigi/binfmt:qemu-v10.2.3@sha256:400a4873b838d1b89194d982c45e5fb3cda4593fbfd7e08a02e76b03b21166f0
           platforms: ${{ matrix.qemu }}
           cache-image: false
+      - name: Mark the build as published, if this is a release
+        run: python3 scripts/release/stamp.py "$DOWNLOADS" "$REPOSITORY"
+        env:
+          DOWNLOADS: ${{ inputs.downloads }}
+          REPOSITORY: ${{ inputs.repository }}
       - name: Install cibuildwheel
         run: python -m pip install --quiet --require-hashes --requirement .github/requirements/cibuildwheel.txt
       - name: Build and use the wheel
@@ -139,6 +153,11 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
           python-version: "3.13"
+      - name: Mark the build as published, if this is a release
+        run: python3 scripts/release/stamp.py "$DOWNLOADS" "$REPOSITORY"
+        env:
+          DOWNLOADS: ${{ inputs.downloads }}
+          REPOSITORY: ${{ inputs.repository }}
       - name: Build it
         run: |
           python -m pip install --quiet maturin==1.16.0 ziglang==0.15.2

@@ -1,6 +1,6 @@
 """Embeds texts on the nodes with a small model, and prints the one that is nearest to a question.
 
-It needs  pip install 'swarmlet[client]' huggingface_hub numpy onnxruntime 'tokenizers>=1'
+It needs Swarmlet's library, and  pip install huggingface_hub numpy onnxruntime 'tokenizers>=1'
 """
 
 import numpy as np

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from swarmlet.boot import python_agent
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import attempt, complaint
 from swarmlet.boot.optional_files import text_of
@@ -48,6 +49,9 @@ def install(program: str, home: str | None, variables: dict[str, str], changes: 
         SwarmletError: ``SWL-333``; no place takes the program, or lets it run.
     """
     words = installation.installed_command(program)
+    if python_agent.is_running():
+        beside = (place for place in places(home) if Path(sys.prefix).is_relative_to(place.commands.parent))
+        python_agent.link_command(next(beside, places(home)[0]).commands, changes)
     if not installation.is_one_file():
         return words
     source, name = Path(words[0]), CLUSTER if len(installation.command(AGENT)) > 1 else AGENT
@@ -89,15 +93,14 @@ def _agent_command(place: Place) -> str:
 
 
 def uninstall_agent(home: str | None, changes: Changes) -> list[Path]:
-    """Remove a user's one-file ``swarmlet``, and return the removed files.
+    """Remove a user's one-file ``swarmlet``, or the command of the Python agent; return the removed files.
 
     Where ``stratoswarm`` is installed, the command ``swarmlet`` starts that from then on.
     """
     removed = []
     for place in places(home):
         file = place.file(AGENT)
-        if _is_program(file):
-            remove(file)
+        if python_agent.unlink_command(file) or (_is_program(file) and remove(file)):
             removed.append(file)
             if place.file(CLUSTER).exists():
                 changes.write(file, _agent_command(place), 0o755)
@@ -137,6 +140,11 @@ def remove_unpacked(home: str | None, name: str = AGENT) -> list[Path]:
     for copy in removed:
         remove_if_empty(copy.parent)
     return removed
+
+
+def remove_python_agents(home: str | None) -> list[Path]:
+    """Remove a user's Python agents that nothing uses, and return them; nothing can be imported then."""
+    return [removed for place in places(home) for removed in python_agent.remove_unused(place.commands)]
 
 
 def remove_own_copy() -> None:

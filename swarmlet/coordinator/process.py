@@ -118,12 +118,12 @@ def _start_newest(program: OwnProgram, directory: Path) -> None:
     hand_over(program.store, program.keys, Data(partial(keep_copy, directory), partial(go_back, directory)))
 
 
-def _agents_dir(config: ClusterConfig) -> Path | None:
-    """Return the directory with the agents to hand out; a coordinator from pip has none by itself."""
+def _agents_dir(config: ClusterConfig) -> Path:
+    """Return the directory with the agents: beside the program, or where ``make install`` puts them."""
     if config.agents_dir is not None and not installation.is_update():  # an update brings its own
         return Path(config.agents_dir)
     program = installation.launcher()
-    return None if program is None else Path(program).parent
+    return Path(sys.prefix, "share/swarmlet/agents") if program is None else Path(program).parent
 
 
 def _api_at(config: ClusterConfig, address: Address) -> ApiWish:

@@ -8,20 +8,27 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from swarmlet import published
 from swarmlet.system import installation
 
 
 class Wording(NamedTuple):
-    """The prefix of a program's settings, and the advice for an installation by pip."""
+    """The prefix of a program's settings, and the advice for one that is published on PyPI, or not."""
 
     prefix: str
     by_pip: str
+    from_source: str
 
 
-AGENT: Final = Wording("SWARM", "pip installed its agent; update it there by  pip install --upgrade swarmlet")
+AGENT: Final = Wording(
+    "SWARM",
+    "pip installed its agent; update it there by  pip install swarmlet==VERSION",
+    "its agent runs on the device's own Python; to update it, paste a new join command there",
+)
 COORDINATOR: Final = Wording(
     "STRATOSWARM",
-    "pip installed it; stop it, run  pip install --upgrade 'swarmlet[coordinator]'  there,"
+    "pip installed it; stop it, run  pip install 'swarmlet[coordinator]==VERSION'  there, and start it again",
+    "it was installed from source; stop it, run  make install  in the new version's source folder,"
     " and start it again",
 )
 
@@ -29,7 +36,7 @@ COORDINATOR: Final = Wording(
 def obstacle(wording: Wording, data_dir: str | Path, keys: Collection[str], *, is_allowed: bool) -> str:
     """Return why this program takes no update, with the way out; empty when it takes them."""
     if installation.launcher() is None:
-        return wording.by_pip
+        return wording.by_pip if published.is_published() else wording.from_source
     if not is_allowed:
         return f"its owner has set {wording.prefix}_UPDATES=false"
     if not keys:

@@ -60,6 +60,7 @@ def test_a_command_comes_with_its_help() -> None:
         ("bash", "swarmlet", "token \t--no-c\t", "token inspect --no-color"),
     ],
 )
+@pytest.mark.core
 def test_the_tab_key_completes(tmp_path: Path, shell: str, program: str, typed: str, completed: str) -> None:
     """Ctrl-A and ``echo`` then print the line that the shell has made."""
     if shutil.which(shell) is None:

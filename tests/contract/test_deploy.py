@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from swarmlet import published
 from swarmlet.cli import cluster, node
 from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import parse
@@ -29,8 +30,10 @@ PATIENT = pytest.mark.timeout(300)
 LEEWAY = 0.2
 
 
-def needs(program: str) -> pytest.MarkDecorator:
-    return pytest.mark.skipif(shutil.which(program) is None, reason=f"{program} is not installed")
+def needs(program: str):
+    """Skip a test without a program. Its result depends on that program's version, so it is no quick test."""
+    skip = pytest.mark.skipif(shutil.which(program) is None, reason=f"{program} is not installed")
+    return lambda test: pytest.mark.core(skip(test))
 
 
 def run(*words: str, **options: object) -> subprocess.CompletedProcess[str]:
@@ -77,7 +80,7 @@ def takes(program: str, words: list[str]) -> None:
 
 def check_docker(words: list[str]) -> None:
     if words[0] == "run":
-        image = next(i for i, word in enumerate(words) if word in {recipes.IMAGE, "swarmlet-arm64"})
+        image = next(i for i, word in enumerate(words) if word in {published.LOCAL_IMAGE, "swarmlet-arm64"})
         takes("swarmlet", words[image + 1 :])
     elif words[0] == "exec":
         assert words[2] in {"swarmlet", "/swarmlet"}
@@ -86,7 +89,7 @@ def check_docker(words: list[str]) -> None:
         assert words[-1] == "."
         assert "-f" not in words, "the plain lines build the agent"
     else:
-        assert words[0] in {"save", "load", "logs", "compose", "rm"}
+        assert words[0] in {"save", "load", "logs", "compose", "rm", "tag"}
 
 
 def test_a_plain_build_makes_the_agent_with_either_of_dockers_builders() -> None:
@@ -242,7 +245,7 @@ def test_a_unit_sees_who_asks_it(name: str) -> None:
 
 def test_the_compose_file_mounts_the_data_and_takes_the_token_as_a_secret() -> None:
     (service,) = yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"].values()
-    assert service["image"] == recipes.IMAGE
+    assert service["image"] == published.LOCAL_IMAGE
     assert "/opt/swarmlet:/data" in service["volumes"]
     takes("swarmlet", service["command"])
     assert service["command"][-1] == f"/run/secrets/{service['secrets'][0]}"
@@ -254,13 +257,14 @@ def composer() -> list[str]:
     return ["docker-compose"] if shutil.which("docker-compose") else []
 
 
+@pytest.mark.core
 def test_compose_takes_the_file() -> None:
     compose = composer()
     if not compose:
         pytest.skip("neither docker compose nor docker-compose is installed")
     done = run(*compose, "-f", str(DEPLOY / "compose.yaml"), "config")
     assert done.returncode == 0, done.stderr
-    assert recipes.IMAGE in done.stdout
+    assert published.LOCAL_IMAGE in done.stdout
 
 
 @needs("cloud-init")
@@ -310,6 +314,7 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @PATIENT
+@pytest.mark.core
 def test_the_install_script_installs_twice_and_leaves_nothing_but_settings(
     tmp_path: Path, wheels: Path
 ) -> None:
@@ -363,6 +368,7 @@ def test_the_install_script_says_what_is_wrong_before_it_changes_anything(
 
 
 @PATIENT
+@pytest.mark.core
 def test_a_folder_without_the_wheel_is_named_as_the_cause(tmp_path: Path) -> None:
     (tmp_path / "empty").mkdir()
     done = install(tmp_path / "root", "--wheels", str(tmp_path / "empty"))

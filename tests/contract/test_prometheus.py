@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.core
+
 ROOT = Path(__file__).parents[2]
 FILES = ROOT / "deploy" / "prometheus"
 #: The panels that Grafana has without plugins.

@@ -36,3 +36,10 @@ def test_every_shown_line_is_of_a_kind_that_is_tested() -> None:
 @pytest.mark.parametrize("link", sorted(set(re.findall(r"\]\((?!http)([^)#]+)\)", README))))
 def test_a_linked_document_is_there(link: str) -> None:
     assert (ROOT / link).exists()
+
+
+def test_the_figures_are_those_of_the_benchmarks() -> None:
+    figures = re.findall(r"[\d.]+ (?:MB|s)\b", README.partition("## Figures")[2].partition("\n## ")[0])
+    benchmarks = (ROOT / "docs/benchmarks.md").read_text()
+    assert len(figures) == 7
+    assert [figure for figure in figures if f"| {figure}" not in benchmarks] == []

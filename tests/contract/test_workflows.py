@@ -17,7 +17,7 @@ import yaml
 
 import swarmlet
 from swarmlet._native import build_info
-from swarmlet.cli.output import recipes
+from tests.tiers.proofs import PROOFS
 
 ROOT = Path(__file__).parents[2]
 WORKFLOWS = sorted((ROOT / ".github" / "workflows").glob("*.yml"))
@@ -56,7 +56,7 @@ def platforms() -> list[str]:
 
 
 def test_there_is_a_workflow_for_each_purpose() -> None:
-    assert [path.stem for path in WORKFLOWS] == ["audit", "ci", "images", "release", "wheels"]
+    assert [path.stem for path in WORKFLOWS] == ["audit", "ci", "images", "nightly", "release", "wheels"]
 
 
 @pytest.mark.parametrize("path", WORKFLOWS + ACTIONS, ids=lambda path: f"{path.parent.name}-{path.stem}")
@@ -154,7 +154,8 @@ def test_a_tool_has_one_version_everywhere() -> None:
     assert CIBUILDWHEEL["before-build"].endswith(f" maturin=={dev['maturin']}")
     assert CIBUILDWHEEL["test-requires"] == f"pyelftools=={dev['pyelftools']}"
     assert (PINS / "verify.in").read_text().split() == [CIBUILDWHEEL["test-requires"]]
-    assert f"maturin=={dev['maturin']} " in (ROOT / ".github/workflows/wheels.yml").read_text()
+    for file in (".github/workflows/wheels.yml", "scripts/wheel.sh"):
+        assert f"maturin=={dev['maturin']} " in (ROOT / file).read_text()
 
 
 @pytest.mark.parametrize("path", sorted(PINS.glob("*.in")), ids=lambda path: path.stem)
@@ -211,6 +212,57 @@ def pushed_to_docker_hub(folder: Path, version: str, secret: str) -> tuple[str, 
     return said.stdout, (folder / "calls").read_text().splitlines()
 
 
+def places_of_release(folder: Path, docker_hub: str) -> str:
+    """Run the step that says where a release will be, and return its outputs."""
+    (step,) = (one for one in steps(load("release.yml")["jobs"]["version"]) if one.get("id") == "places")
+    given = {
+        "HAS_DOCKER_HUB": docker_hub,
+        "GITHUB_SERVER_URL": "https://github.com",
+        "GITHUB_REPOSITORY_OWNER": "O",
+        "GITHUB_REPOSITORY": "O/r",
+        "GITHUB_REF_NAME": "v1.0.0",
+        "GITHUB_OUTPUT": str(folder / "outputs"),
+    }
+    subprocess.run(["/bin/bash", "-euc", step["run"]], env=given, check=True)
+    return (folder / "outputs").read_text()
+
+
+def test_a_release_without_docker_hub_names_the_image_that_it_does_push(tmp_path: Path) -> None:
+    assert places_of_release(tmp_path, docker_hub="false") == (
+        "downloads=https://github.com/O/r/releases/download/v1.0.0\nrepository=ghcr.io/o/swarmlet\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("workflow", "job", "build"),
+    [
+        ("wheels.yml", "wheel", "cibuildwheel --only"),
+        ("wheels.yml", "sdist", "build.sh sdist"),
+        ("release.yml", "programs", "make programs"),
+        ("images.yml", "push", "build-image"),
+    ],
+)
+def test_everything_that_a_release_publishes_is_marked_before_it_is_built(workflow, job, build) -> None:
+    commands = "\n".join(step.get("run") or step["uses"] for step in steps(load(workflow)["jobs"][job]))
+    assert commands.index("scripts/release/stamp.py") < commands.index(build)
+
+
+def test_an_image_is_measured_as_it_was_pushed_and_has_the_library_that_ci_measured() -> None:
+    pushing = steps(load("images.yml")["jobs"]["push"])
+    assert not [step for step in pushing if "wheel" in str(step.get("with"))]
+    commands = "\n".join(step.get("run") or step["uses"] for step in pushing)
+    order = ("push-by-digest", "docker pull", 'gate.py --platform "$TARGET $PLATFORM"', "upload-artifact")
+    assert sorted(order, key=commands.index) == list(order)
+
+
+def test_the_nightly_run_has_all_tests_and_every_proof_that_needs_no_input() -> None:
+    nightly = load("nightly.yml")["jobs"]
+    assert nightly["tests"]["with"] == load("release.yml")["jobs"]["ci"]["with"] == {"tests": "all"}
+    assert nightly["proof"]["strategy"]["matrix"]["proof"] == [
+        name for name, proof in PROOFS.items() if not proof.inputs
+    ]
+
+
 def test_a_release_without_the_secret_says_so_and_goes_on(tmp_path: Path) -> None:
     said, calls = pushed_to_docker_hub(tmp_path, "1.0.0", "")
     assert "docker.io/stratoswarm/swarmlet was not pushed: the secret DOCKERHUB_TOKEN is not set" in said
@@ -222,7 +274,8 @@ def test_a_release_without_the_secret_says_so_and_goes_on(tmp_path: Path) -> Non
 
 def test_a_release_pushes_the_image_under_the_name_that_recipes_have(tmp_path: Path) -> None:
     _, calls = pushed_to_docker_hub(tmp_path, "1.0.0", "a token")
-    name = recipes.IMAGE.removesuffix(":latest")
+    assert "repository=docker.io/stratoswarm/swarmlet\n" in places_of_release(tmp_path, docker_hub="true")
+    name = "stratoswarm/swarmlet"
     tags = f"--tag docker.io/{name}:1.0.0 --tag docker.io/{name}:latest"
     assert calls == [
         "docker login --username stratoswarm --password-stdin",
@@ -257,6 +310,7 @@ def test_cibuildwheel_builds_each_wheel_of_the_matrix_once() -> None:
     assert sorted(tags) == sorted(platforms())
 
 
+@pytest.mark.core
 def test_cibuildwheel_itself_says_so() -> None:
     beside = Path(sys.executable).parent
     program = shutil.which("cibuildwheel", path=os.pathsep.join([str(beside), os.environ["PATH"]]))

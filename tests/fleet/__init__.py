@@ -1,1 +1,1 @@
-"""Python on a fleet, as users have it: ``make proof-python``."""
+"""Python on a fleet, as users have it: ``make proof ONLY=python``."""

@@ -1,8 +1,7 @@
-"""The fixtures of ``make proof-python``; without ``PROOF_PYTHON`` the tests of this folder are skipped."""
+"""The fixtures of ``make proof ONLY=python``, which has all tests of this folder."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,8 +13,7 @@ from tests.fleet.pythons import VERSIONS
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     item.add_marker(pytest.mark.timeout(1800))  # the first run fetches Pythons and packages
-    if not os.environ.get("PROOF_PYTHON"):
-        item.add_marker(pytest.mark.skip(reason="downloads 1 GB and takes minutes: make proof-python"))
+    item.add_marker(pytest.mark.proof("python"))
 
 
 @pytest.fixture(scope="session")

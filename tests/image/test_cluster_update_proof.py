@@ -1,4 +1,4 @@
-"""Updates of real coordinators, alone and as three. It takes some minutes: ``make proof-cluster-update``."""
+"""Updates of real coordinators, alone and as three. Run: ``make proof ONLY=cluster-update``."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from tests.integration.three import NAMES, Three
 pytestmark = [
     pytest.mark.docker,
     pytest.mark.timeout(1200),
-    pytest.mark.skipif("PROOF_UPDATES" not in os.environ, reason="run it by: make proof-cluster-update"),
+    pytest.mark.proof("cluster-update"),
 ]
 
 W = TypeVar("W", bound=World)

@@ -1,4 +1,4 @@
-"""The Python of both one-file programs imports the most used packages: ``make proof-packages``.
+"""The Python of both one-file programs imports the most used packages: ``make proof ONLY=packages``.
 
 The names are by downloads in Hugo van Kemenade's "Top PyPI Packages" of 2025: the first fifty, and the first
 fifty that have compiled wheels for musl.
@@ -6,7 +6,6 @@ fifty that have compiled wheels for musl.
 
 from __future__ import annotations
 
-import os
 import platform
 import subprocess
 import sys
@@ -15,7 +14,7 @@ from pathlib import Path
 import pytest
 
 pytestmark = [
-    pytest.mark.skipif(not os.environ.get("PROOF_PACKAGES"), reason="downloads 300 MB: make proof-packages"),
+    pytest.mark.proof("packages"),
     pytest.mark.timeout(1800),
 ]
 
@@ -57,7 +56,7 @@ def packages(tmp_path_factory) -> Path:
 
 @pytest.fixture(scope="module", params=["swarmlet", "stratoswarm"])
 def python(request, tmp_path_factory) -> Path:
-    programs = Path(os.environ.get("PROOF_PROGRAMS_DIR") or Path(__file__).parents[2] / "dist/programs")
+    programs = Path(__file__).parents[2] / "dist/programs"
     unpacked = tmp_path_factory.mktemp("unpacked")
     variables = {"SWARMLET_UNPACK_DIR": str(unpacked)}
     subprocess.run([programs / request.param, "--version"], env=variables, check=True)

@@ -1,10 +1,9 @@
-"""Updates of agents under all that may happen to them. It takes some minutes: ``make proof-updates``."""
+"""Updates of agents under all that may happen to them. It takes some minutes: ``make proof ONLY=updates``."""
 
 from __future__ import annotations
 
 import contextlib
 import itertools
-import os
 import signal
 import subprocess
 import time
@@ -27,7 +26,7 @@ from tests.integration.namespaces import Network
 pytestmark = [
     pytest.mark.docker,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif("PROOF_UPDATES" not in os.environ, reason="run it by: make proof-updates"),
+    pytest.mark.proof("updates"),
 ]
 
 #: Kills the agent with all that it started before the Nth thing that it does to its updates; N is in a file.

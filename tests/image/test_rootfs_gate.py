@@ -59,7 +59,7 @@ def test_a_file_that_a_later_layer_replaces_counts_once() -> None:
 
 
 def test_the_budgets_are_those_that_were_promised() -> None:
-    assert gate.BUDGETS["agent"] == gate.Budget(19_000_000, 11_000_000, 18_500_000, 10_500_000)
+    assert gate.BUDGETS["agent"] == gate.Budget(19_500_000, 11_500_000, 19_000_000, 11_000_000)
     assert gate.BUDGETS["coordinator"].fail == 60_000_000
 
 

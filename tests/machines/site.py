@@ -10,11 +10,12 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from swarmlet import published
 from tests.machines import roots
 from tests.machines.machine import Done, Machine, cable
 
 SERVER, DEVICE = "server", "shop4"
-IMAGE = "stratoswarm/swarmlet:latest"
+IMAGE = published.LOCAL_IMAGE
 _PACKAGES = {"docker": ("docker.io", "docker-compose"), "podman": ("podman",)}
 _ROOT = Path(__file__).parents[2]
 #: What a machine with internet would fetch: the image ``nginx``, and packages from an index.

@@ -241,6 +241,7 @@ def test_what_runs_everywhere_waits_too(tmp_path, seed) -> None:
 
 
 @pytest.mark.parametrize("run", range(4))
+@pytest.mark.core
 def test_whatever_happens_nothing_is_exchanged_outside_a_window_and_all_is_in_the_end(
     tmp_path, seed, run
 ) -> None:
@@ -273,5 +274,6 @@ def test_whatever_happens_nothing_is_exchanged_outside_a_window_and_all_is_in_th
     story.is_whole()
 
 
+@pytest.mark.core
 def test_replicas_that_found_no_node_in_the_window_get_the_new_version_after_it(tmp_path) -> None:
     test_whatever_happens_nothing_is_exchanged_outside_a_window_and_all_is_in_the_end(tmp_path, 1200800002, 0)

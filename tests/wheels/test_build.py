@@ -96,7 +96,11 @@ def test_a_build_from_source_needs_nothing_more_where_all_is_there(tmp_path: Pat
     assert done.stdout.strip() == "[]"
 
 
-@pytest.mark.skipif(not HERE_WHEELS, reason="wheels/ holds no wheel for this machine: make wheels")
+@pytest.mark.skipif(
+    not (HERE_WHEELS and [*WHEELS.glob("msgspec-*.whl")]),
+    reason="wheels/ holds no wheel for this machine with its dependencies: make wheels",
+)
 @pytest.mark.timeout(300)
+@pytest.mark.core
 def test_the_documented_command_installs_from_the_folder_alone() -> None:
     assert "swarmlet" in smoke.install(ROOT / "wheels")

@@ -28,7 +28,8 @@ RIGHT = {
     "manylinux_2_28_aarch64": MadeUpLibrary(arch="aarch64"),
     "manylinux_2_31_armv7l": MadeUpLibrary(arch="armv7l"),
     "musllinux_1_2_x86_64": MUSL,
-    "musllinux_1_2_aarch64": dataclasses.replace(MUSL, arch="aarch64"),
+    # With the name that the C library has in Alpine, where cibuildwheel links.
+    "musllinux_1_2_aarch64": dataclasses.replace(MUSL, arch="aarch64", needed=("libc.musl-aarch64.so.1",)),
     "musllinux_1_2_armv7l": dataclasses.replace(MUSL, arch="armv7l"),
 }
 
@@ -148,10 +149,10 @@ def test_record_must_list_every_entry_and_no_other_each_as_it_is() -> None:
     assert "swarmlet/__init__.py is not what RECORD says" in answers(Wheel(name, 1, changed))["record"]
 
 
-def test_a_wheel_over_four_megabytes_names_its_largest_files() -> None:
-    said = answers(wheel(MadeUpWheel(), size=4_000_001))
-    assert re.match(r"4,000,001 bytes, at most 4,000,000 .*_native\.abi3\.so", said["size"])
-    assert "size" not in answers(wheel(MadeUpWheel(), size=4_000_000))
+def test_a_wheel_over_its_limit_names_its_largest_files() -> None:
+    said = answers(wheel(MadeUpWheel(), size=5_500_001))
+    assert re.match(r"5,500,001 bytes, at most 5,500,000 .*_native\.abi3\.so", said["size"])
+    assert "size" not in answers(wheel(MadeUpWheel(), size=5_500_000))
 
 
 def test_another_name_than_the_projects_is_refused() -> None:

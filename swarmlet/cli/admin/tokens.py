@@ -9,6 +9,7 @@ from typing import Any
 
 from msgspec import UNSET
 
+from swarmlet import published
 from swarmlet.cli.numbers import instant, whole
 from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
@@ -24,8 +25,8 @@ from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
 
 _NO_AGENTS = (
-    "for one line that also installs the agent, the coordinator needs the files swarmlet-PROCESSOR and their"
-    " .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
+    "for a join command that also installs the agent, install the coordinator with  make install,  or put the"
+    " files swarmlet-PROCESSOR and their .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
 )
 _LOW_DATA = f"{low_data.LABEL}=true"
 _TOKENS = listing.ItemKind(
@@ -219,7 +220,9 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
     render.say(f"  {recipes.DOCKER_RUN} \\")
     if socket:
         render.say(f"    -v {recipes.SOCKET_MOUNT} \\")
-    render.say(f"    {recipes.IMAGE} join --token {token}")
+    render.say(f"    {published.image()} join --token {token}")
+    if not published.is_published():
+        render.say("  (this build is not published:  make image  builds that image)")
     if socket:
         render.say(
             f"  (the token allows containers, so the agent gets Docker's socket: {recipes.SOCKET_MEANS})"

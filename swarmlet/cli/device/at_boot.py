@@ -62,6 +62,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         return at_boot.as_owner(NODE, found, typed, render)
     directory = args.data_dir = found.directory
     is_member = installed.has_data(AGENT, directory)
+    atexit.register(_drop_python_agents, home())  # until then modules may be loaded from one
     with Changes() as changes:
         changes.after_undo(lambda: _drop_unpacked(directory))
         installation = Installation(NODE, directory, changes, render)
@@ -113,6 +114,12 @@ def _drop_unpacked(directory: str) -> None:
     nodes = [node for node in installed.find(AGENT) if not installed.cluster_of(node.directory)]
     if not (nodes or installed.has_data(AGENT, directory) or installed.holder(AGENT, directory)):
         atexit.register(program.remove_own_copy)  # until then modules are loaded from it
+
+
+def _drop_python_agents(user_home: str | None) -> None:
+    """Remove the Python agent that this one replaced, or this one if it was not installed after all."""
+    with contextlib.suppress(OSError, SwarmletError):
+        program.remove_python_agents(user_home)
 
 
 def _node(args: argparse.Namespace) -> Found:

@@ -12,12 +12,14 @@ import textwrap
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from swarmlet import __version__, published
 from swarmlet.boot.units import AGENT_UNIT, CONTAINERS_UNIT, DROP_IN_FILE, TOKEN_FILE, UNIT_FILE, VENV
 from swarmlet.cli.output import join_command
 from swarmlet.errors import Exit
 from swarmlet.model.views import Installer
 
-IMAGE: Final = "stratoswarm/swarmlet:latest"
+#: Where the forms with pip look for the wheel of an unpublished build.
+WHEEL: Final = f"/opt/wheels/swarmlet-{__version__}-*.whl"
 #: Docker's socket for the agent's container, which the agent needs to run containers.
 SOCKET_MOUNT: Final = "/var/run/docker.sock:/var/run/docker.sock"
 _BESIDE: Final = "containers.conf"
@@ -63,7 +65,7 @@ COMPOSE: Final = f"""\
 # The agent reads it until the device has joined. Leave the file there, because the container mounts it.
 services:
   swarmlet:
-    image: {IMAGE}
+    image: {published.LOCAL_IMAGE}
     container_name: swarmlet
     command: ["join", "--token-file", "/run/secrets/token"]
     # To find the cluster on the network. On Docker Desktop leave it out: there the host is a virtual machine.
@@ -130,14 +132,14 @@ DOCKER_RUN: Final = (
 def docker(invitation: Invitation) -> str:
     """Return the container form, and below it, as a comment, the one line of the specification."""
     start = DOCKER_RUN + (f" -v {SOCKET_MOUNT}" if invitation.containers else "")
-    join = f"{IMAGE} join"
+    join = f"{published.image()} join"
     filed = (
         f"{start} \\\n  -v {TOKEN_FILE}:/run/secrets/token:ro \\\n"
         f"  {join} --token-file /run/secrets/token --cluster {invitation.cluster}\n"
     )
     plain = f"# {start} {join} --token {invitation.token} --cluster {invitation.cluster}\n"
     note = "# The same in one line, which shows the token to all users of the device (ps, docker inspect):\n"
-    return _head(invitation, "Docker") + _as_root(_token(invitation) + filed) + note + plain
+    return _head(invitation, "Docker" + _and_image()) + _as_root(_token(invitation) + filed) + note + plain
 
 
 def compose(invitation: Invitation) -> str:
@@ -145,12 +147,19 @@ def compose(invitation: Invitation) -> str:
     place = "/etc/swarmlet/compose.yaml"
     start = f"docker compose -f {place} up -d </dev/null\n"
     text = COMPOSE.replace(_SOCKET_OFF, _SOCKET_ON) if invitation.containers else COMPOSE
+    text = text.replace(published.LOCAL_IMAGE, published.image())
     body = _token(invitation) + _file(place, text) + start
-    return _head(invitation, "Docker with its compose plugin") + _as_root(body)
+    return _head(invitation, "Docker with its compose plugin" + _and_image()) + _as_root(body)
 
 
 def systemd(invitation: Invitation) -> str:
-    """Return the form without containers: pip into a virtual environment, a unit, its credential."""
+    """Return the form without containers: pip into a virtual environment, a unit, its credential.
+
+    An unpublished build has nothing for pip, so it prefers the join command, which also installs a unit.
+    """
+    if invitation.installer is not None and not published.is_published():
+        command = join_command.curl(invitation.installer, invitation.token)
+        return f"{_head(invitation, 'curl', _BESIDE)}{command}\n"
     body = (
         _token(invitation)
         + "".join(f"{line} </dev/null\n" for line in _install())
@@ -158,7 +167,7 @@ def systemd(invitation: Invitation) -> str:
         + (_drop_in() if invitation.containers else "")
         + "systemctl daemon-reload\nsystemctl enable --now swarmlet.service\n"
     )
-    needs = "Python 3.11 or newer with venv (apt-get install python3-venv)"
+    needs = "Python 3.11 or newer with venv (apt-get install python3-venv)" + _and_wheel()
     return _head(invitation, needs, _BESIDE) + _as_root(body)
 
 
@@ -208,6 +217,7 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
         start,
     ]
     setup = [
+        *([] if published.is_published() else [f"# The device needs Python{_and_wheel()}."]),
         "package_update: true",
         "packages: [python3-venv]",
         "write_files:",
@@ -249,9 +259,17 @@ RECIPES: Final[dict[str, Callable[[Invitation], str]]] = {
 def _install() -> list[str]:
     return [
         f"python3 -m venv {VENV}",
-        f"{VENV}/bin/pip install --quiet swarmlet",
+        f"{VENV}/bin/pip install --quiet {published.requirement() if published.is_published() else WHEEL}",
         f"ln -sf {VENV}/bin/swarmlet /usr/local/bin/swarmlet",
     ]
+
+
+def _and_image() -> str:
+    return "" if published.is_published() else f",\n# and the image {published.LOCAL_IMAGE} from  make image"
+
+
+def _and_wheel() -> str:
+    return "" if published.is_published() else f",\n# and its wheel from  make wheels  as {WHEEL}"
 
 
 def _head(invitation: Invitation, needs: str, access: str = "its socket") -> str:

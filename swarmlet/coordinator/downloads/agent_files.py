@@ -10,6 +10,7 @@ from importlib import resources
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from swarmlet import published
 from swarmlet.errors import SwarmletError
 from swarmlet.model.releases import PROCESSORS, SIGNATURE_SUFFIX
 from swarmlet.updates.files import ProgramFile, agents_in, check_content
@@ -36,7 +37,8 @@ def script_for(agents: Mapping[str, ProgramFile], pin: str) -> bytes:
         for processor, (_, release) in sorted(agents.items())
     )
     template = (resources.files(__package__) / "static" / "join.sh").read_text(encoding="ascii")
-    return template.replace(_AGENTS_LINE, cases).replace("@PIN@", pin).encode()
+    filled = template.replace(_AGENTS_LINE, cases).replace("@DOWNLOADS@", published.DOWNLOADS)
+    return filled.replace("@PIN@", pin).encode()
 
 
 class AgentFiles:

@@ -14,6 +14,7 @@ import msgspec
 
 from swarmlet.coordinator.notifications.delivery import Job, Outcome
 from swarmlet.system.authorities import trust_system
+from swarmlet.system.pip_commands import extra_command
 
 _LONGEST_REASON: Final = 300
 _LAST_PORT: Final = 65535
@@ -55,7 +56,7 @@ def _send(job: Job) -> Iterator[Outcome]:
     try:
         import apprise  # noqa: PLC0415 - an installation by pip may lack it
     except ImportError:
-        yield Outcome(failure="Apprise is not installed:  pip install 'swarmlet[coordinator]'")
+        yield Outcome(failure=f"Apprise is not installed; next: {extra_command('coordinator')}")
         return
     if named := _FILES.search(unquote(job.url)):
         yield Outcome(failure=f"its parameter {named[1]} would read a file of the coordinator's machine")

@@ -20,6 +20,7 @@ def cluster(home: Home) -> Home:
     return home
 
 
+@pytest.mark.smoke
 def test_a_device_joins_and_is_shown_ready(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     node = cluster.wait_state("pi-1", "ready")
@@ -32,6 +33,7 @@ def test_a_device_joins_and_is_shown_ready(cluster: Home) -> None:
     assert cluster.stratoswarm_ok("nodes", "ls", "-o", "name").split() == sorted(["pi-1", cluster.own_node])
 
 
+@pytest.mark.smoke
 def test_a_process_runs_and_its_output_is_shown(cluster: Home) -> None:
     cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
@@ -72,6 +74,7 @@ def test_work_that_fits_no_node_waits_and_says_why(cluster: Home) -> None:
     eventually(lambda: cluster.workload("picky").get("state") == "running", "picky running")
 
 
+@pytest.mark.smoke
 def test_a_killed_coordinator_has_every_node_back(cluster: Home) -> None:
     for name in ("pi-1", "pi-2"):
         cluster.device(name, token=cluster.token())
@@ -89,6 +92,7 @@ def test_a_killed_coordinator_has_every_node_back(cluster: Home) -> None:
     assert {one["assignment_id"] for one in after["assignments"]} == before
 
 
+@pytest.mark.smoke
 def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     node = cluster.wait_state("pi-1", "ready")
@@ -102,6 +106,7 @@ def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(clu
     assert len(cluster.workload("again")["assignments"]) == 1
 
 
+@pytest.mark.core
 def test_work_starts_after_a_reboot_without_any_coordinator(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")
@@ -150,6 +155,7 @@ def test_blocked_hardware_stays_out_until_it_is_allowed(cluster: Home) -> None:
     cluster.wait_state("pi-3", "ready")
 
 
+@pytest.mark.smoke
 def test_leaving_tells_the_cluster_and_forgets_the_identity(cluster: Home) -> None:
     agent = cluster.device("pi-1", token=cluster.token())
     cluster.wait_state("pi-1", "ready")

@@ -1,11 +1,10 @@
-"""The README on Debian 13, with Docker and with Podman, as root and with ``sudo``: ``make proof-today``.
+"""The README on Debian 13, with Docker and with Podman, as root and with ``sudo``: ``make proof ONLY=today``.
 
-The machines get the one-file programs of ``dist/programs`` (or of ``PROOF_PROGRAMS_DIR``), and no setting.
+The machines get the one-file programs of ``dist/programs``, and no setting.
 """
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,11 +17,11 @@ from tests.machines.machine import Machine
 from tests.machines.site import DEVICE, IMAGE, SERVER, Site, downloads
 
 pytestmark = [
-    pytest.mark.skipif(not os.environ.get("PROOF_TODAY"), reason="takes hours: make proof-today"),
+    pytest.mark.proof("today"),
     pytest.mark.timeout(5400),
 ]
 
-INSTALL = next(line for line in readme.commands() if "up --at-boot" in line)
+INSTALL = "sudo dist/programs/stratoswarm up --at-boot"
 #: Built here, and at the port that most Compose files publish.
 WEB = 'services:\n  web:\n    build: .\n    ports: ["8080:80"]\n    restart: unless-stopped\n'
 #: The Compose files of the main job, which chooses its node, and of the README's application, which has data.
@@ -92,7 +91,7 @@ class Cluster:
 @pytest.fixture(scope="module")
 def disk(tmp_path_factory) -> Path:
     assert not roots.lacking(), f"virtual machines need {roots.lacking()}"
-    programs = Path(os.environ.get("PROOF_PROGRAMS_DIR") or Path(__file__).parents[3] / "dist/programs")
+    programs = Path(__file__).parents[3] / "dist/programs"
     assert (programs / "stratoswarm").exists(), "first: make programs PROCESSORS=here"
     return downloads(tmp_path_factory.mktemp("downloads"), programs)
 
@@ -121,6 +120,10 @@ def paste(cluster: Cluster, device: Machine, text: str) -> None:
 
 def by_line(cluster: Cluster, device: Machine) -> None:
     paste(cluster, device, cluster.line)
+
+
+def by_plain_line(cluster: Cluster, device: Machine) -> None:
+    paste(cluster, device, cluster.form("--output curl"))
 
 
 def by_line_with_docker(cluster: Cluster, device: Machine) -> None:
@@ -160,9 +163,9 @@ def by_image(cluster: Cluster, device: Machine) -> None:
 
 
 # The line of ``up`` is good for an hour, so it comes first.
-@pytest.mark.parametrize("install", [by_line, by_units, by_units_with_docker, by_image])
+@pytest.mark.parametrize("install", [by_line, by_plain_line, by_units, by_units_with_docker, by_image])
 def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, install: Callable[..., None]):
-    has_containers = install in {by_units_with_docker, by_image}
+    has_containers = install not in {by_plain_line, by_units}
     install(cluster, device)
     cluster.wait_for(DEVICE)
     cluster.runs_processes(DEVICE)
@@ -170,7 +173,7 @@ def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, instal
         cluster.runs_containers(DEVICE)
     else:
         refused = cluster.type(f"stratoswarm run --dry-run --constraint name=={DEVICE} nginx", check=False)
-        assert "no container engine answers there" in refused
+        assert "stratoswarm nodes grant" in refused
     device.power_cycle()
     cluster.runs_processes(DEVICE)
     if has_containers:
@@ -178,7 +181,7 @@ def test_a_device_runs_work_before_and_after_a_power_cut(cluster, device, instal
         cluster.stop()
         cluster.runs_containers(DEVICE)
         cluster.stop()
-    elif install is by_line:
+    elif install is by_plain_line:
         gets_containers_later(cluster, device)
 
 
@@ -190,7 +193,9 @@ def gets_containers_later(cluster: Cluster, device: Machine) -> None:
     there = f"--constraint name=={DEVICE}"
     cluster.type(f"stratoswarm run --name keeper --restart always -v data:data {there} -- sh -c '{script}'")
     cluster.type(f"stratoswarm run --detach --name waiter {there} nginx -- /usr/sbin/nginx -v")
-    cluster.type(re.search("stratoswarm nodes grant [^,]*", cluster.type("stratoswarm why waiter"))[0])
+    cluster.type(
+        re.search(rf"stratoswarm nodes grant {DEVICE} --allow \S+", cluster.type("stratoswarm why waiter"))[0]
+    )
     fix = re.search("sudo swarmlet join .*", cluster.site.type(device, "sudo swarmlet status").text)[0]
     assert fix in cluster.site.type(device, "sudo swarmlet doctor").text
     cluster.site.type(device, fix)

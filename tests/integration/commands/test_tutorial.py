@@ -16,7 +16,7 @@ from tests.fakes.images import no_containers_left, shell_image
 from tests.integration.harness import BIN, World, eventually, free_port
 from tests.readme import example, shows
 
-pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.core, pytest.mark.docker, pytest.mark.timeout(240)]
 
 PAGE = (Path(__file__).parents[3] / "docs/tutorial.md").read_text()
 #: Spares the ten seconds for which each deployment watches a new version.

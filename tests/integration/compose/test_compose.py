@@ -32,6 +32,7 @@ services:
 """
 
 
+@pytest.mark.core
 def test_services_start_as_compose_starts_them(home: Home, tmp_path: Path) -> None:
     home.up()
     with built_image(tmp_path, places={"/srv": 0}) as image:

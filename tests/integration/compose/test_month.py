@@ -1,4 +1,4 @@
-"""Three applications live through a month, here and under Docker Compose: ``make proof-month``.
+"""Three applications live through a month, here and under Docker Compose: ``make proof ONLY=month``.
 
 Both run on one engine, and the cluster is a plain ``up`` of the program that ``STRATOSWARM`` names.
 """
@@ -18,10 +18,11 @@ import pytest
 
 from swarmlet.cli.server.up_record import Record
 from tests.integration.harness import eventually
+from tests.tiers.prove import BASE
 
 pytestmark = [
     pytest.mark.timeout(1800),
-    pytest.mark.skipif("PROOF_MONTH" not in os.environ, reason="run it by: make proof-month"),
+    pytest.mark.proof("month"),
 ]
 
 RECIPE = Path(__file__).parents[2] / "fixtures" / "programs"
@@ -89,7 +90,7 @@ def cut_power(cluster: Path) -> None:
 def test_a_client_sees_the_same_of_both(cluster: Path, tmp_path: Path, program: str, database: str) -> None:
     shell(
         f"for t in {program} {database}; do for v in 1 2 3; do docker build -f month/Dockerfile --target $t"
-        " --build-arg BASE=$PROOF_MONTH --build-arg VERSION=$v -t swarmlet-month/$t:$v . || exit; done; done"
+        f" --build-arg BASE={BASE} --build-arg VERSION=$v -t swarmlet-month/$t:$v . || exit; done; done"
     )
     variables = f"PROGRAM={program}\nDATABASE={database}\nDATA={DATA[database]}"
     ours, theirs = both = (

@@ -112,7 +112,8 @@ def test_a_service_sees_what_it_saw_under_compose_and_edits_arrive_after_an_adop
         project.write(name, "first", 0o600)
     project.compose("up", "-d")
     try:
-        original = eventually(lambda: project.compose("logs").partition("| ")[2], "Compose's line").strip()
+        logs = ("logs", "--no-color")  # Compose 1 colours its prefix also without a terminal
+        original = eventually(lambda: project.compose(*logs).partition("| ")[2], "Compose's line").strip()
         assert "warning" not in project.deploy("--adopt")
         assert project.said() == original
         assert "unchanged" in project.deploy()

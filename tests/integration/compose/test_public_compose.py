@@ -1,4 +1,4 @@
-"""``make proof-compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
+"""``make proof ONLY=compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
 
 ``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). A need
 ``never:...`` is one that no workload gets. The containers are compared with those of Docker Compose too.
@@ -24,7 +24,7 @@ from tests.integration import stand_ins
 from tests.integration.harness import World, eventually
 from tests.integration.needs import Application
 
-CASES = os.environ.get("PROOF_COMPOSE", "")
+CASES = os.environ.get("CASES", "")
 _LINES = Path(CASES, "needs.tsv").read_text().splitlines() if CASES else []
 NEEDS = {name: needs for name, *needs in (line.split() for line in _LINES if line[:1].isalnum())}
 WORKS, STEP, REFUSED, WARNED, BROKEN = VERDICTS = (
@@ -36,7 +36,7 @@ WARNINGS = {"clientip": Difference.MAIL.text, "device": "lent by no node"}
 UNKEPT = {r"reservations\.memory .*not kept": "memreservation", r"\.sysctls .*not kept": "sysctls"}
 
 pytestmark = [
-    pytest.mark.skipif(not CASES or "TEST_ENGINE" not in os.environ, reason="make proof-compose CASES=DIR"),
+    pytest.mark.proof("compose"),
     pytest.mark.timeout(600),
 ]
 

@@ -1,4 +1,4 @@
-"""Applications of real databases and web servers, deployed from Compose files: ``make proof-programs``."""
+"""Apps of real databases and web servers, deployed from Compose files: ``make proof ONLY=programs``."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.integration.harness import Running, World, eventually, free_port
 pytestmark = [
     pytest.mark.docker,
     pytest.mark.timeout(1200),
-    pytest.mark.skipif("PROOF_PROGRAMS" not in os.environ, reason="run it by: make proof-programs"),
+    pytest.mark.proof("programs"),
 ]
 
 RECIPE = Path(__file__).parents[2] / "fixtures" / "programs"

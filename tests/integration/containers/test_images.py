@@ -115,6 +115,7 @@ def ours(engine: docker.APIClient, name: str) -> list[str]:
     return [tag for one in listed for tag in one["RepoTags"]]
 
 
+@pytest.mark.core
 def test_a_node_runs_a_pushed_image_without_a_registry(
     world: World, tmp_path: Path, engine: docker.APIClient, name: str
 ) -> None:

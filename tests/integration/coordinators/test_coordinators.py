@@ -23,6 +23,7 @@ def group(tmp_path: Path) -> Iterator[Three]:
         yield made
 
 
+@pytest.mark.core
 def test_whatever_becomes_of_leaders_one_order_explains_every_answer(group: Three) -> None:
     group.stratoswarm_ok("run", "--name", "steady", "-d", "--", "sleep", "1000")
     eventually(lambda: group.workload("steady").get("running") == 1, "the work running")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import signal
 import subprocess
 import time
@@ -121,7 +120,7 @@ def test_every_coordinator_passes_datagrams_also_after_the_leader_died(tmp_path:
             assert "a published port is not served" not in group.members[name].output
 
 
-@pytest.mark.skipif("PROOF_PORTS" not in os.environ, reason="run it by: make proof-ports")
+@pytest.mark.proof("ports")
 def test_no_request_waits_for_a_node_that_is_silent(world: World) -> None:
     world.start_coordinator()
     nodes = [world.device(name, token=world.token()) for name in ("pi-1", "pi-2")]

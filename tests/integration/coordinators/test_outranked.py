@@ -21,7 +21,7 @@ from tests.integration.hostile import Watch, overlaps, seen_off
 from tests.integration.three import three
 
 pytestmark = pytest.mark.timeout(300)
-proof = pytest.mark.skipif("PROOF_RESTORE" not in os.environ, reason="run it by: make proof-restore")
+proof = pytest.mark.proof("restore")
 
 SINGLETON = ("--restart", "always", "--on-partition", "stop")
 

@@ -139,6 +139,7 @@ def all_is_back(world: Night, pid: str) -> None:
     world.begin("after")
 
 
+@pytest.mark.core
 def test_every_node_is_back_after_a_restore_the_next_day_also_one_that_joined_since(world: Night) -> None:
     pid = a_day_later(world, None, None)
     told = world.restore()

@@ -179,6 +179,7 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
 # ---- what people come for
 
 
+@pytest.mark.core
 def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     page = tab.open("add")
     expect(page.get_by_text("only the coordinator's own machine reaches")).to_be_visible()

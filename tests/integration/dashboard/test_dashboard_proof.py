@@ -1,4 +1,4 @@
-"""The dashboard of a plain ``up``, from its first minute to 305 devices: ``make proof-page``.
+"""The dashboard of a plain ``up``, from its first minute to 305 devices: ``make proof ONLY=page``.
 
 Every page is looked at wide and narrow, light and dark. ``PICTURES`` names a folder for what was seen.
 """
@@ -27,10 +27,11 @@ from tests.fakes.receivers import receiver
 from tests.integration.browser import Dashboard, Tab, chromium
 from tests.integration.dashboard.test_dashboard import button
 from tests.integration.harness import Programs, World, eventually
+from tests.tiers.prove import BASE
 
 pytestmark = [
     pytest.mark.timeout(1800),
-    pytest.mark.skipif("PROOF_PAGE" not in os.environ, reason="run it by: make proof-page"),
+    pytest.mark.proof("page"),
 ]
 
 EMPTY = (
@@ -70,7 +71,7 @@ volumes:
 @pytest.fixture
 def world(tmp_path: Path) -> Iterator[World]:
     for name, lines in IMAGES.items():
-        recipe = f"FROM {os.environ['PROOF_PAGE']}\n{lines}\n"
+        recipe = f"FROM {BASE}\n{lines}\n"
         subprocess.run(["docker", "build", "-q", "-t", name, "-"], input=recipe.encode(), check=True)
     made = World(tmp_path)
     if program := os.environ.get("STRATOSWARM"):

@@ -10,6 +10,7 @@ import pytest
 
 from tests.fakes.waiting import eventually
 from tests.integration.harness import World, free_port
+from tests.readme import ROOT
 
 #: A node that is away is no fault. Left out: answers that never end, a restart, the loss of the own token.
 CONFIG = """
@@ -47,7 +48,7 @@ CHECKS = (
 )  # fmt: skip
 
 
-@pytest.mark.skipif("SCHEMATHESIS" not in os.environ, reason="run it by: make proof-openapi")
+@pytest.mark.proof("openapi")
 @pytest.mark.timeout(3600)
 def test_no_answer_differs_from_the_document(world: World) -> None:
     # Random requests name random hosts and ports, and no agent may run their commands.
@@ -63,7 +64,8 @@ def test_no_answer_differs_from_the_document(world: World) -> None:
     token = world.stratoswarm_ok("users", "token", "prover", "--role", "admin", "--exec").strip()
     (world.directory / "schemathesis.toml").write_text(CONFIG)
     words = [
-        os.environ["SCHEMATHESIS"], "run", f"https://{address}/v1/openapi.json", "--tls-verify", "false",
+        str(ROOT / "build/schemathesis/bin/st"), "run",
+        f"https://{address}/v1/openapi.json", "--tls-verify", "false",
         "--header", f"Authorization: Bearer {token}", "--checks", ",".join(CHECKS), "--no-shrink",
         "--phases", "fuzzing", "--max-examples", os.environ.get("EXAMPLES") or "10", "--no-color",
         "--suppress-health-check", "all", "--generation-database", "none",

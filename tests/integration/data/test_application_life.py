@@ -1,4 +1,4 @@
-"""PostgreSQL and a web application under steady writes, through all that years bring: ``make proof-life``."""
+"""PostgreSQL and a web app under steady writes, through updates and moves: ``make proof ONLY=life``."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.integration.hostile import seen_off
 pytestmark = [
     pytest.mark.docker,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif("PROOF_PROGRAMS" not in os.environ, reason="run it by: make proof-life"),
+    pytest.mark.proof("life"),
 ]
 
 #: The updates that fail, by their numbers: variables of the Compose file.

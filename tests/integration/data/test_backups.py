@@ -64,6 +64,7 @@ def cluster(world: World, node: str, *allow: str, **env: str) -> None:
     world.wait_state(node, "ready")
 
 
+@pytest.mark.core
 def test_a_backup_is_of_one_moment_and_comes_back_anywhere(world: World, tmp_path: Path) -> None:
     cluster(world, "a")
     closed = f"window: '{time.strftime('%a', time.gmtime(time.time() + 3 * 86400))} 02:00-03:00'"
@@ -110,6 +111,7 @@ def test_a_backup_is_of_one_moment_and_comes_back_anywhere(world: World, tmp_pat
         says(new, "db", "found a sesame hello")
 
 
+@pytest.mark.core
 def test_backups_of_all_formats_are_restored(world: World, tmp_path: Path) -> None:
     cluster(world, "b")
     for number in (1, 2):

@@ -46,6 +46,7 @@ def restored(swarm: Swarm, name: str, **options: str | bool) -> TransferView:
     return eventually(lambda: [one for one in views().items if one.id == job.id and one.ended], name, 90)[0]
 
 
+@pytest.mark.core
 def test_a_backup_replaces_data_only_when_asked_and_comes_back_after_its_node_broke(
     world: World, swarm: Swarm, folder: Path
 ) -> None:

@@ -43,6 +43,7 @@ def places(world: World) -> list[tuple[str, str]]:
     return [(volume["name"], volume["node"]) for volume in world.ask("/v1/volumes")["items"]]
 
 
+@pytest.mark.core
 def test_a_replica_moves_with_its_data_and_comes_back_where_it_fails(world: World, tmp_path: Path) -> None:
     world.start_coordinator()
     nodes(world, "a")

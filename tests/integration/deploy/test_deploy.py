@@ -65,6 +65,7 @@ def test_a_dry_run_of_run_says_what_the_real_one_does_and_changes_nothing(cluste
     assert "1 on n2" in cluster.stratoswarm_ok("run", "--dry-run", "--attach", *words)
 
 
+@pytest.mark.core
 def test_a_file_is_deployed_updated_taken_back_and_pruned(cluster: World) -> None:
     path = shop(cluster)
     would = {one["name"]: one for one in cluster.view("deploy", path, "--dry-run")["items"]}

@@ -1,9 +1,8 @@
-"""Agents in clouds, whose metadata services are stand-ins on loopback. ``make proof-clouds`` adds a batch."""
+"""Agents in clouds, whose metadata services are stand-ins on loopback. One test is a proof."""
 
 from __future__ import annotations
 
 import json
-import os
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -156,7 +155,7 @@ def test_a_metric_says_how_much_work_waits_for_room(fleet: Fleet) -> None:
     assert fleet.metric('stratoswarm_waiting_memory_bytes{waits_for="room"}') == 8 * 200e6
 
 
-@pytest.mark.skipif(not os.environ.get("PROOF_CLOUDS"), reason="make proof-clouds")
+@pytest.mark.proof("clouds")
 @pytest.mark.timeout(900)
 def test_a_batch_ends_whole_while_half_of_its_nodes_are_taken_away(fleet: Fleet) -> None:
     """Three machines get a notice and lose power 10 s later; the fourth loses it without one."""

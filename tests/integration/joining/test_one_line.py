@@ -148,6 +148,7 @@ def fetch(cluster: World, request: bytes) -> bytes:
 
 
 @pytest.mark.parametrize(("fetcher", "busybox"), [("curl", False), ("wget", False), ("wget", True)])
+@pytest.mark.core
 def test_the_line_starts_the_agent_with_a_token_that_no_process_shows(
     cluster: World, made: dict, device: Device, fetcher: str, busybox: bool
 ) -> None:

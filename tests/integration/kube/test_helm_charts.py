@@ -1,4 +1,4 @@
-"""``make proof-helm``: public charts live a whole life with their default values, on stand-in images."""
+"""``make proof ONLY=helm``: public charts live a whole life with their default values, on stand-in images."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from tests.fakes.waiting import eventually
 from tests.integration.kube.test_sidecars import cluster  # noqa: F401 - a fixture
 from tests.integration.kubectl import KubeCluster, Kubectl, program
 
-CHARTS = os.environ.get("PROOF_CHARTS", "")
+CHARTS = os.environ.get("CHARTS", "")
 pytestmark = [
     pytest.mark.docker,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif(not CHARTS, reason="it takes minutes: make proof-helm CHARTS=DIR"),
+    pytest.mark.proof("helm"),
 ]
 
 #: The values by which charts annotate their pods, so that an upgrade replaces those.

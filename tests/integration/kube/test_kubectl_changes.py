@@ -71,6 +71,7 @@ def listed(*items: dict[str, Any]) -> str:
     return json.dumps({"apiVersion": "v1", "kind": "List", "items": labelled})
 
 
+@pytest.mark.core
 def test_apply_shows_a_difference_removes_fields_and_prunes_on_either_side(k: Namespaced) -> None:
     k(*APPLY, stdin=listed(web(A="1", B="2"), PAGE))
     assert k(*APPLY, stdin=listed(web(A="1", B="2"), PAGE)).count("unchanged") == 2

@@ -1,8 +1,7 @@
-"""``make proof-kubectl``: what people type, with the old and the newest kubectl, on two nodes."""
+"""``make proof ONLY=kubectl``: what people type, with the old and the newest kubectl, on two nodes."""
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -12,7 +11,7 @@ from tests.integration.harness import free_port
 from tests.integration.kubectl import VERSIONS, Kubectl, kube_cluster
 
 pytestmark = [
-    pytest.mark.skipif("PROOF_KUBECTL" not in os.environ, reason="run it by: make proof-kubectl"),
+    pytest.mark.proof("kubectl"),
     pytest.mark.timeout(1200),
 ]
 

@@ -117,6 +117,7 @@ def node_of(home: Home, service: str, node: str = "pi", port: int = 7000) -> str
 
 
 @pytest.mark.parametrize("service", [b"GATE", b"STORE", b"NEAR"])
+@pytest.mark.core
 def test_one_half_of_a_connection_goes_on_after_the_other_has_ended(cluster: Home, service: bytes) -> None:
     data = os.urandom(20_000_000)
     eventually(lambda: node_of(cluster, service.decode()) in {"pi", "far", "nas"}, "the service")

@@ -1,4 +1,4 @@
-"""``make proof-network``: a web server, an API and PostgreSQL on three nodes behind two routers.
+"""``make proof ONLY=network``: a web server, an API and PostgreSQL on three nodes behind two routers.
 
 ``gate`` and ``one`` share a router, which forwards the ports 80 and 443; ``store`` has another. An
 observer outside asks their domain 200 times a second, whatever the answers take; half of it stores orders.
@@ -28,10 +28,11 @@ from swarmlet.workloads.containers.identity import LABEL_NODE
 from tests.integration.harness import eventually
 from tests.integration.home import Home, home_in
 from tests.integration.internet import Authority, Visitor, caddy_image, names_for
+from tests.tiers.prove import BASE
 
 pytestmark = [
     pytest.mark.timeout(1800),
-    pytest.mark.skipif("PROOF_NETWORK" not in os.environ, reason="run it by: make proof-network"),
+    pytest.mark.proof("network"),
 ]
 
 RATE, URL = 200, "https://shop.example.com/api"
@@ -139,7 +140,7 @@ def test_no_request_fails_through_updates_and_a_move_and_no_order_is_lost(tmp_pa
         home.network.plug_in(str(os.getpid()), "10.77.0.200", "lan")  # the way out of the engine's containers
 
         def deploy(version: int) -> None:
-            (folder / ".env").write_text(f"IMAGE={os.environ['PROOF_NETWORK']}\nVERSION={version}\n")
+            (folder / ".env").write_text(f"IMAGE={BASE}\nVERSION={version}\n")
             home.stratoswarm_ok("deploy", str(folder), timeout_s=600)
 
         with names_for([home.desk, outside], {"shop.example.com": router.address}):

@@ -58,6 +58,7 @@ def fetch(port: int, host: str = "127.0.0.1") -> str:
         return str(answer.read().decode())
 
 
+@pytest.mark.core
 def test_a_published_port_leads_to_each_replica_in_turn(world: World) -> None:
     world.start_coordinator()
     for name in ("pi-1", "pi-2"):

@@ -1,13 +1,11 @@
-"""Nodes and clusters come back after a power cut, in virtual machines: ``make proof-boot``.
+"""Nodes and clusters come back after a power cut, in virtual machines: ``make proof ONLY=boot``.
 
-The programs are made from this machine's images (``make images``). ``PROOF_BOOT_PROGRAMS`` names a directory
-with ``swarmlet-x86_64`` and ``stratoswarm`` to take instead.
+The programs are made from this machine's images (``make images``).
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
 import socket
 import subprocess
@@ -27,7 +25,7 @@ from tests.machines.machine import HOST, Machine
 from tests.machines.roots import USER
 
 pytestmark = [
-    pytest.mark.skipif(not os.environ.get("PROOF_BOOT"), reason="takes half an hour: make proof-boot"),
+    pytest.mark.proof("boot"),
     pytest.mark.timeout(1800),
 ]
 
@@ -73,8 +71,6 @@ def files(tmp_path_factory) -> Path:
     """Return a directory like the archive of a release."""
     if lacking := roots.lacking():
         pytest.skip(f"virtual machines need {lacking}")
-    if given := os.environ.get("PROOF_BOOT_PROGRAMS"):
-        return Path(given)
     directory = tmp_path_factory.mktemp("programs")
     programs.offer(directory, Signer(), __version__)
     programs.write(directory / "stratoswarm", tag="stratoswarm/coordinator:latest")

@@ -1,4 +1,4 @@
-"""Counts the bytes of an idle node's day at its interface (``make proof-low-data``).
+"""Counts the bytes of an idle node's day at its interface (``make proof ONLY=low-data``).
 
 One node lives through a whole day with a faster clock. The kernel's timers (keepalives, ARP) and the loops of
 both programs do not follow that clock, so two more nodes are counted at the real pace meanwhile.
@@ -6,7 +6,6 @@ both programs do not follow that clock, so two more nodes are counted at the rea
 
 from __future__ import annotations
 
-import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -20,7 +19,7 @@ from tests.integration.fast_clock import start_fast
 from tests.integration.harness import Running, World, eventually
 from tests.integration.namespaces import Network
 
-pytestmark = pytest.mark.skipif(not os.environ.get("PROOF_LOW_DATA"), reason="make proof-low-data runs it")
+pytestmark = pytest.mark.proof("low-data")
 
 SPEED = 144
 MB = 1e6

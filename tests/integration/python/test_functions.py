@@ -84,6 +84,7 @@ def failure_of(results: Iterator[object]) -> SwarmletError:
     return raised.value
 
 
+@pytest.mark.core
 def test_results_come_in_order_from_a_worker_on_each_core_and_a_second_call_keeps_them(swarm: Swarm) -> None:
     results, nodes = swarm.map(slowly, range(5000)), set()
     assert len(results) == 5000

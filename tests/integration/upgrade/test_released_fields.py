@@ -12,6 +12,8 @@ import pytest
 
 from tests.integration.released import RELEASES, programs
 
+pytestmark = pytest.mark.core
+
 _SCRIPT = str(Path(__file__).parents[1] / "answer_fields.py")
 
 

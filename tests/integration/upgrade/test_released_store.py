@@ -17,6 +17,7 @@ from tests.integration.namespaces import Host, Network
 from tests.integration.released import FAKETIME, KEPT, Dated, unpack
 
 pytestmark = [
+    pytest.mark.core,
     pytest.mark.netns,
     pytest.mark.timeout(180),
     pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),

@@ -15,6 +15,7 @@ from tests.integration.namespaces import Network
 from tests.integration.released import FAKETIME, KEPT, Dated, unpack
 
 pytestmark = [
+    pytest.mark.core,
     pytest.mark.netns,
     pytest.mark.timeout(240),
     pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),

@@ -76,6 +76,7 @@ def listed(world: Dated) -> list[object]:
 
 
 @pytest.mark.parametrize("newer", ["coordinator", "agent"])
+@pytest.mark.core
 def test_a_released_version_and_todays_do_all_their_work_together(
     world: Dated, released: Programs, newer: str
 ) -> None:
@@ -208,7 +209,7 @@ def test_an_update_is_taken_back_by_the_copy_that_was_made_before_it(
     assert [one["name"] for one in world.view("ps", "--all")["items"]] == ["before"]
 
 
-@with_release("83b5fb21", "32b09f17")  # the one before them has a single coordinator
+@with_release("83b5fb21", "32b09f17", "75a9d9a9")  # c0fc4cf has a single coordinator
 def test_several_coordinators_are_updated_one_after_the_other(tmp_path: Path, released: Programs) -> None:
     """``docs/upgrade.md``: the one that leads comes last, and the cluster decides all the while."""
     with seen_off(Three(tmp_path)) as group:

@@ -61,6 +61,7 @@ def test_a_unit_opens_what_its_service_needs(changed, name, value):
     assert last(units.system_unit(NODE._replace(**changed)), name) == value
 
 
+@pytest.mark.core
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd-analyze is not installed")
 def test_systemd_accepts_the_units(tmp_path):
     odd = Service(CLUSTER, ("/bin/true",), ("--config", ODD), "/srv/100% mine", Needs(devices=True))

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from swarmlet import __version__, published
 from swarmlet.boot import installed, managers, systemd
 from swarmlet.cli import node, services
 from swarmlet.cli.main import guarded
@@ -38,7 +39,10 @@ def test_a_missing_package_is_installed_by_the_tool_that_installed_the_program(
     (tmp_path / mark).touch()
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     assert guarded([], run) == 2
-    assert f"next: {command} 'swarmlet[coordinator]'" in capfd.readouterr().err
+    assert f"next: in Swarmlet's source folder:  {command} '.[coordinator]'" in capfd.readouterr().err
+    monkeypatch.setattr(published, "DOWNLOADS", "https://example.com/v1")
+    assert guarded([], run) == 2
+    assert f"next: {command} 'swarmlet[coordinator]=={__version__}'" in capfd.readouterr().err
 
 
 @pytest.fixture

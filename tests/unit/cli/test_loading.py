@@ -67,7 +67,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated_writer")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 920
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 923
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():

@@ -121,6 +121,7 @@ class Noise(Reader):
 
 @settings(max_examples=60, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(st.data())
+@pytest.mark.core
 def test_no_machine_makes_profiling_fail(data):
     host = Host(data.draw(st.text(max_size=8)), data.draw(st.sampled_from([32, 64])))
     profile = assemble(gather(Noise(data)), host, None, Enforcement())

@@ -84,6 +84,7 @@ def test_a_workload_of_the_same_user_is_not(listener, tmp_path, seen):
     ("admin", "confined", "HTTP/1.1 403"),
     ("admin", "plain", "HTTP/1.1 200"),
 ])  # fmt: skip
+@pytest.mark.core
 def test_whoever_gets_the_number_of_a_caller_that_ended_lends_it_nothing(tmp_path, server, opener, answer):
     """The opener left its connection to a child, and an unconfined program has its number now."""
     own = {"agent": '{"result":"heard"', "admin": "HTTP/1.1 200"}[server]

@@ -61,8 +61,20 @@ choose_file() {
     "use a device with ARMv7 or newer, such as a Raspberry Pi 2 or Zero 2 W" ;;
   *) fail "there is no agent for the processor $machine" "use a device with x86_64, arm64 or armv7" ;;
   esac
-  find_agent "$processor" || fail "the cluster has no agent for this device's processor, $processor" \
-    "put swarmlet-$processor and its .sig beside the coordinator's other agents, then make a new line"
+  find_agent "$processor" || fail "the cluster has no agent for this device's architecture, $processor" \
+    "$(how_to_add_agent), then make a new join command"
+}
+
+how_to_add_agent() {
+  downloads='@DOWNLOADS@'
+  if [ -n "$downloads" ]; then
+    echo "put swarmlet-$processor and its .sig from $downloads beside the coordinator's other agents"
+  elif [ "$processor" = armv7 ]; then
+    echo "in Swarmlet's source folder on the coordinator, run  sudo make programs  and" \
+      " sudo dist/programs/stratoswarm up --at-boot"
+  else
+    echo "in Swarmlet's source folder on the coordinator, run  make install PROCESSORS=$processor"
+  fi
 }
 
 # find_agent PROCESSOR: sets version, size and sha256, if the cluster has an agent for it.

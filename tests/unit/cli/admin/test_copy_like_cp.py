@@ -167,6 +167,7 @@ def run(replica: Replica, root: Path, case: list[str], *, into: bool) -> Exit:
 
 
 @pytest.mark.parametrize("into", [True, False], ids=["into", "out"])
+@pytest.mark.core
 def test_the_same_files_are_there_as_after_cp(replica: Replica, tmp_path: Path, *, into: bool) -> None:
     for number, case in enumerate(CASES):
         ours, theirs = tmp_path / f"ours{number}", tmp_path / f"theirs{number}"

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from swarmlet import __version__, published
 from swarmlet.cli import node
 from swarmlet.cli.output import recipes
 from swarmlet.cli.parser import parse
@@ -22,12 +23,20 @@ INVITATION = recipes.Invitation(TOKEN, "192.168.1.100:7946", "2024-08-01 15:30:0
 CONTAINERS = INVITATION._replace(containers=True)
 SOCKET = "/var/run/docker.sock:/var/run/docker.sock"
 SHELL_FORMS = ["docker", "compose", "systemd"]
+IMAGE = f"stratoswarm/swarmlet:{__version__}"
+COMPOSE = recipes.COMPOSE.replace(published.LOCAL_IMAGE, IMAGE)
 
 #: Writes its arguments and its standard input, which a prompt or a program could take from what is pasted.
 RECORDER = """#!/bin/sh
 printf '%s\\n' "$(basename "$0") $*" >>"$RECORD"
 cat >>"$RECORD.stdin"
 """
+
+
+@pytest.fixture(autouse=True)
+def _is_a_release(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(published, "DOWNLOADS", "https://example.com/v1")
+    monkeypatch.setattr(published, "REPOSITORY", "stratoswarm/swarmlet")
 
 
 class Device:
@@ -86,7 +95,7 @@ def test_what_is_pasted_puts_the_token_into_a_file_for_root_alone_and_into_no_ar
 def test_the_container_is_started_with_the_token_file_mounted(device: Device) -> None:
     (call,) = device.paste(recipes.docker(INVITATION))
     words = shlex.split(call)
-    at = words.index(recipes.IMAGE)
+    at = words.index(IMAGE)
     assert words[:2] == ["docker", "run"]
     assert "/etc/swarmlet/token:/run/secrets/token:ro" in words[:at]
     args, _ = parse(node.build(), words[at + 1 :])
@@ -109,8 +118,8 @@ def test_the_container_is_given_dockers_socket_when_the_token_allows_containers(
     (call,) = device.paste(recipes.docker(CONTAINERS))
     words = shlex.split(call)
     assert words[words.index(SOCKET) - 1] == "-v"
-    assert words.index(SOCKET) < words.index(recipes.IMAGE)
-    assert f"-v {SOCKET} stratoswarm/swarmlet:latest join" in recipes.docker(CONTAINERS).splitlines()[-1]
+    assert words.index(SOCKET) < words.index(IMAGE)
+    assert f"-v {SOCKET} {IMAGE} join" in recipes.docker(CONTAINERS).splitlines()[-1]
     assert SOCKET not in recipes.docker(INVITATION)
 
 
@@ -118,7 +127,7 @@ def test_the_compose_file_mounts_dockers_socket_when_the_token_allows_containers
     device.paste(recipes.compose(CONTAINERS))
     written = yaml.safe_load((device.root / "etc/swarmlet/compose.yaml").read_text())
     assert written["services"]["swarmlet"]["volumes"] == ["/opt/swarmlet:/data", SOCKET]
-    usual = yaml.safe_load(recipes.COMPOSE)
+    usual = yaml.safe_load(COMPOSE)
     assert usual["services"]["swarmlet"]["volumes"] == ["/opt/swarmlet:/data"]
     written["services"]["swarmlet"]["volumes"].pop()
     written["secrets"] = usual["secrets"]  # its path is that of the device of this test
@@ -138,14 +147,14 @@ def test_the_line_of_the_specification_is_there_whole_and_commented_out() -> Non
     last = recipes.docker(INVITATION).splitlines()[-1]
     assert last == (
         "# docker run -d --restart unless-stopped --network host --name swarmlet -v /opt/swarmlet:/data"
-        f" stratoswarm/swarmlet:latest join --token {TOKEN} --cluster 192.168.1.100:7946"
+        f" {IMAGE} join --token {TOKEN} --cluster 192.168.1.100:7946"
     )
 
 
 def test_the_compose_file_is_written_whole_and_started(device: Device) -> None:
     assert device.paste(recipes.compose(INVITATION)) == ["docker compose -f /etc/swarmlet/compose.yaml up -d"]
     written = (device.root / "etc/swarmlet/compose.yaml").read_text().replace(str(device.root), "")
-    assert written == recipes.COMPOSE
+    assert written == COMPOSE
 
 
 def test_the_unit_is_written_whole_and_started_after_its_program_is_there(device: Device) -> None:
@@ -154,7 +163,7 @@ def test_the_unit_is_written_whole_and_started_after_its_program_is_there(device
     assert written == recipes.AGENT_UNIT
     assert calls == [
         "python3 -m venv /usr/local/lib/swarmlet",
-        "pip install --quiet swarmlet",
+        f"pip install --quiet swarmlet=={__version__}",
         "systemctl daemon-reload",
         "systemctl enable --now swarmlet.service",
     ]
@@ -264,3 +273,18 @@ def test_the_longest_user_data_fits_each_provider(by_line: bool, ephemeral: bool
     assert len(text.encode("ascii")) <= min(LIMITS.values())
     assert text.startswith("#cloud-config\n")
     assert yaml.safe_load(text)["runcmd"]
+
+
+@pytest.mark.parametrize("form", recipes.RECIPES)
+@pytest.mark.parametrize("installer", [None, Installer(("192.168.1.100:7946",), "pin", "0" * 64, ("arm64",))])
+def test_an_unpublished_build_names_nothing_in_a_public_registry(form, installer, monkeypatch) -> None:
+    monkeypatch.undo()
+    text = recipes.RECIPES[form](INVITATION._replace(installer=installer))
+    assert "stratoswarm/swarmlet" not in text
+    assert set(re.findall(r"pip install --quiet (\S+)", text)) <= {recipes.WHEEL}
+    if form in {"docker", "compose"}:
+        assert "the image localhost/swarmlet:latest from  make image" in text
+    else:
+        assert ("join_cluster" if installer else f"from  make wheels  as {recipes.WHEEL}") in text
+    if form == "cloud-init":
+        assert "runcmd" in yaml.safe_load(text)

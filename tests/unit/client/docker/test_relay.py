@@ -9,7 +9,10 @@ import pytest
 
 from swarmlet.client.docker.relay import RelayedConnection
 
-pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs the program docker")
+pytestmark = [
+    pytest.mark.core,
+    pytest.mark.skipif(not shutil.which("docker"), reason="needs the program docker"),
+]
 
 
 @pytest.fixture

@@ -379,6 +379,7 @@ def named(route: Route, name: str) -> str:
 
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: f"{route.method} {route.path}")
+@pytest.mark.core
 async def test_each_role_gets_its_routes_and_no_other(tmp_path, monkeypatch, route, role) -> None:
     monkeypatch.setattr(connection_origins, "role_of", lambda _uid, _own: role)
     path = named(route, "nothing")

@@ -245,6 +245,7 @@ restore_backup(sys.argv[1], Path(sys.argv[2]), lambda: b"correct horse")
 
 
 @pytest.mark.timeout(180)  # a passphrase is slow to try, and it is tried at each move
+@pytest.mark.core
 def test_a_restore_that_was_killed_at_any_move_is_no_cluster_and_the_next_one_works(
     backup: Path, tmp_path: Path
 ) -> None:

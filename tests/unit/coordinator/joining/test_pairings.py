@@ -113,6 +113,7 @@ def test_no_ending_of_a_device_gives_its_place_back(ending) -> None:
     assert code_of(devices.begin(now=LIFE_S / 2)[0]) == "SWL-122"
 
 
+@pytest.mark.core
 def test_whoever_tries_codes_gets_no_more_tries_than_the_law_says(monkeypatch) -> None:
     """With codes of 8 bits instead of 30, an attacker who never rests hits one as seldom as it should."""
     monkeypatch.setattr(pairings, "code_of", lambda seen: seen.ours[:1].hex())

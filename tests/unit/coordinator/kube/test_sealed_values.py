@@ -99,6 +99,7 @@ async def _answers(kube: Kube) -> str:
     return "\n".join(texts)
 
 
+@pytest.mark.core
 async def test_markers_are_in_no_answer_to_others_in_no_file_and_in_no_log(tmp_path, caplog) -> None:
     caplog.set_level(logging.DEBUG, "swarmlet")
     async with kube_api(tmp_path, planning=True) as kube:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.pending import turn_of
@@ -84,6 +85,7 @@ class Changes:
             self.made.put_health(self.dice.choice(sorted(self.made.nodes)), self.dice.choice(list(Health)))
 
 
+@pytest.mark.core
 def test_looking_only_at_what_changed_decides_the_same_as_looking_at_everything(seed: int) -> None:
     changes = Changes(random.Random(seed))
     made = changes.made

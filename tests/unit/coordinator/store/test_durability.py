@@ -76,6 +76,7 @@ def kill_after(pid: int, reading: int, lines: int, delay_s: float) -> list[str]:
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.core
 def test_n1_killed_at_a_hundred_random_moments_nothing_acknowledged_is_lost(
     tmp_path: Path, seed: int
 ) -> None:

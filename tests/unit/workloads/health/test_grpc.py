@@ -90,6 +90,7 @@ def test_any_answer_gets_one_judgment_however_it_is_cut(parts: list[bytes], size
     assert len(replies) <= len(data)
 
 
+@pytest.mark.core
 @pytest.mark.skipif(
     "GRPC_PYTHON" not in os.environ, reason="GRPC_PYTHON names no Python with grpcio-health-checking"
 )
