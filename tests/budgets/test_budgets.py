@@ -139,7 +139,8 @@ def task_of_release(commit: str, directory: Path) -> Counts:
     """Return the counts of a task on the agent of a release."""
     directory.mkdir()
     world = founded(directory)
-    python = released.programs(commit, directory / "release").swarmlet[:-2]
+    directory.mkdir()
+    python = released.programs(commit).swarmlet[:-2]
     counter = Counter(directory, "agent", "swarmlet.cli.node:main", python)
     try:
         world.of_devices = world.of_devices._replace(swarmlet=counter.words)

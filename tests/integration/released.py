@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import fcntl
+import functools
 import platform
 import subprocess
 import sys
@@ -25,15 +27,29 @@ RELEASES = sorted(wheel.parent.name for wheel in KEPT.glob("*/*.whl"))
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
 
-def programs(commit: str, place: Path) -> Programs:
-    """Unpack the wheel of a release into ``place``; this interpreter and what is installed for it run it."""
+def _unpacked(commit: str) -> Path:
+    """Return the folder with the package of a release. All tests share it, so it is compiled only once."""
+    place = KEPT.parents[1] / "build/released" / commit
+    place.parent.mkdir(parents=True, exist_ok=True)
+    with place.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not place.exists():
+            (wheel,) = (KEPT / commit).glob("*.whl")
+            with zipfile.ZipFile(wheel) as archive:
+                archive.extractall(draft := place.with_suffix(".draft"))
+            draft.rename(place)
+    return place
+
+
+@functools.cache
+def programs(commit: str) -> Programs:
+    """Return the programs of a release; this interpreter and what is installed for it run them."""
     machine, libc = platform.machine(), platform.libc_ver()[0]
     if (machine, libc) != ("x86_64", "glibc"):
         pytest.skip(
             f"the kept wheels are for x86_64 with glibc, and this is {machine} with {libc or 'another'}"
         )
-    (wheel,) = (KEPT / commit).glob("*.whl")
-    zipfile.ZipFile(wheel).extractall(place)
+    place = _unpacked(commit)
     # -P: the current directory, where today's package is, does not come first.
     # Without bytecode each of its commands would compile all modules again.
     start = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={place}", sys.executable, "-P")

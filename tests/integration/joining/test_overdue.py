@@ -19,9 +19,9 @@ pytestmark = [
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> Programs:
+def released() -> Programs:
     """The one version whose agents learn the time only by connecting."""
-    return programs("c0fc4cf", tmp_path_factory.mktemp("released"))
+    return programs("c0fc4cf")
 
 
 @pytest.fixture

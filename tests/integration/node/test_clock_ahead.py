@@ -22,9 +22,9 @@ DAY_MS = 86_400_000
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> Programs:
+def released() -> Programs:
     """The one version that follows a clock which jumps ahead; its agents learn the time by connecting."""
-    return programs("c0fc4cf", tmp_path_factory.mktemp("released"))
+    return programs("c0fc4cf")
 
 
 @pytest.fixture

@@ -147,7 +147,7 @@ def filled(value: Any, path: str = "") -> Iterator[str]:
 
 def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -> None:
     with shell_image() as image, seen_off(World(tmp_path)) as world:
-        world.of_cluster = world.of_devices = programs("83b5fb21", tmp_path / "released")
+        world.of_cluster = world.of_devices = programs("83b5fb21")
         shop = Shop(world, image)
         shop.deploy_to_first_agents()
         shop.deploy("left", LEFT_OUT, "--dry-run")
@@ -199,7 +199,7 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
 
 def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path: Path) -> None:
     with shell_image() as image, seen_off(World(tmp_path)) as world:
-        world.of_cluster = programs("32b09f17", tmp_path / "released")
+        world.of_cluster = programs("32b09f17")
         shop = Shop(world, image)
         assert shop.changes("shop", JOB)[0] == {"job": "create"}
         world.of_cluster = TODAY
@@ -215,7 +215,7 @@ def test_what_the_second_release_deployed_keeps_its_values_and_restarts(tmp_path
     text = f"services: {{db: {{{_SLEEPS}, environment: {{KEY: 010}}}}}}"
     strict = text.replace("environment", "cap_drop: [ALL], environment")
     with shell_image() as image, seen_off(World(tmp_path)) as world:
-        world.of_cluster = world.of_devices = programs("32b09f17", tmp_path / "released")
+        world.of_cluster = world.of_devices = programs("32b09f17")
         shop = Shop(world, image)
         shop.deploy("shop", strict)
         world.of_cluster = TODAY

@@ -27,8 +27,8 @@ def facts(*start: str) -> set[tuple[str, str]]:
 
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("commit", RELEASES)
-def test_every_route_and_field_of_a_release_is_still_there(commit: str, tmp_path: Path) -> None:
-    python = programs(commit, tmp_path).stratoswarm[:-2]
+def test_every_route_and_field_of_a_release_is_still_there(commit: str) -> None:
+    python = programs(commit).stratoswarm[:-2]
     before, today = facts(*python), facts(sys.executable, "-P")
     assert ("NodeList.items[].profile", "always") in before
     assert sorted(before - today) == []

@@ -1,10 +1,11 @@
-"""All that ``stratoswarm up`` of ``32b09f17`` stored opens with today's programs, as its README.txt says."""
+"""All that ``stratoswarm up`` of a release stored opens with today's programs, as its README.txt says."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
@@ -21,10 +22,30 @@ pytestmark = [
     pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),
 ]
 
-#: Soon after the sample was made: its finished work and its output are forgotten a week later.
-MADE = datetime(2026, 12, 26, 20, tzinfo=UTC)
-CLUSTER_ID = "d47f24d8aa7dcd1134f73b989d0fc269"
-PAGE = "begun at 1798301119, sesame, good day, hello\n"
+
+class Sample(NamedTuple):
+    """The facts of a sample. ``made`` is soon after it was: finished work is forgotten a week later."""
+
+    made: datetime
+    cluster_id: str
+    begun: int
+    has_outputs: bool
+
+
+SAMPLES = {
+    "32b09f17": Sample(
+        datetime(2026, 12, 26, 20, tzinfo=UTC),
+        "d47f24d8aa7dcd1134f73b989d0fc269",
+        1798301119,
+        has_outputs=False,
+    ),
+    "75a9d9a9": Sample(
+        datetime(2026, 12, 30, 12, tzinfo=UTC),
+        "8d8256d18697fac007ffd042bf8c4108",
+        1798616608,
+        has_outputs=True,
+    ),
+}
 WORK = {
     "web": "running",
     "night": "scheduled",
@@ -37,6 +58,8 @@ WORK = {
 class DatedHome(Home, Dated):
     """A home at the date of the sample."""
 
+    sample: Sample
+
     def start_both(self) -> None:
         """Start the coordinator and the node as ``up`` does, whose own sleeps fail under libfaketime."""
         self.port = 7946
@@ -45,23 +68,25 @@ class DatedHome(Home, Dated):
         self.start(words, "node.log", self.desk)
 
 
-@pytest.fixture
-def home(tmp_path: Path) -> Iterator[DatedHome]:
-    unpack(KEPT / "store-32b09f17.tar.gz", tmp_path / "sample")
+@pytest.fixture(params=SAMPLES)
+def home(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[DatedHome]:
+    unpack(KEPT / f"store-{request.param}.tar.gz", tmp_path / "sample")
     with Network() as network, seen_off(DatedHome(tmp_path / "sample", network)) as made:
-        made.turn_to(MADE)
+        made.sample = SAMPLES[request.param]
+        made.turn_to(made.sample.made)
         yield made
 
 
-def serves_its_page(home: Home) -> None:
-    assert eventually(lambda: home.get(home.desk, "127.0.0.1", 8080, "/index.html") == PAGE, "the page")
+def serves_its_page(home: DatedHome) -> None:
+    page = f"begun at {home.sample.begun}, sesame, good day, hello\n"
+    assert eventually(lambda: home.get(home.desk, "127.0.0.1", 8080, "/index.html") == page, "the page")
 
 
 @pytest.mark.parametrize("end", ["killed", "clean"])
 def test_the_cluster_goes_on_with_its_node_work_data_and_people(home: DatedHome, end: str) -> None:
     home.cluster_dir = home.directory / end / "cluster"
     home.start_both()
-    assert home.ask("/v1/cluster")["cluster_id"] == CLUSTER_ID
+    assert home.ask("/v1/cluster")["cluster_id"] == home.sample.cluster_id
     assert home.wait_state("keeper", "ready")["labels"] == {"zone": "garden"}
     serves_its_page(home)
 
@@ -71,6 +96,9 @@ def test_the_cluster_goes_on_with_its_node_work_data_and_people(home: DatedHome,
     eventually(lambda: work() == WORK, "all work being as it was")
     assert home.workload("done-bad")["exit_code"] == 3
     assert home.stratoswarm_ok("logs", "report") == "the report is done\n"
+    if home.sample.has_outputs:
+        home.stratoswarm_ok("cp", "report:result.txt", str(home.directory / "result.txt"))
+        assert (home.directory / "result.txt").read_text() == "42\n"
     assert "the audit log is intact" in home.stratoswarm("audit").stderr
     words = [*home.of_cluster.stratoswarm, "nodes", "ls", "-o", "name"]
     anna = home.start(words, "anna.log", home.desk, XDG_CONFIG_HOME=str(home.directory / "home/.config"))
@@ -88,7 +116,7 @@ def test_its_backups_bring_the_cluster_and_the_application_back(home: DatedHome)
     restoring = home.start(words, "restore.log", home.desk)
     assert restoring.process.wait(60) == 0, restoring.output
     home.start_both()
-    assert home.ask("/v1/cluster")["cluster_id"] == CLUSTER_ID
+    assert home.ask("/v1/cluster")["cluster_id"] == home.sample.cluster_id
     home.wait_state("keeper", "ready")
     home.stratoswarm_ok("volume", "restore", str(home.directory / "shop.tar"), "--replace")
     serves_its_page(home)

@@ -28,8 +28,8 @@ _TELLING = ("name", "action", "allow")
 
 
 @pytest.fixture(scope="module", params=RELEASES)
-def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Programs:
-    return programs(request.param, tmp_path_factory.mktemp("released"))
+def released(request: pytest.FixtureRequest) -> Programs:
+    return programs(request.param)
 
 
 def with_release(*commits: str) -> pytest.MarkDecorator:
