@@ -11,7 +11,6 @@ import http.server
 import os
 import platform
 import re
-import shutil
 import subprocess
 import sys
 import threading
@@ -24,7 +23,7 @@ import pytest
 from swarmlet import __version__
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
-from tests.tiers.changes import ROOT, tracked
+from tests.tiers.changes import copy_checkout
 
 pytestmark = [pytest.mark.proof("release"), pytest.mark.timeout(4 * 3600)]
 
@@ -54,9 +53,7 @@ class Release(NamedTuple):
 @pytest.fixture(scope="module")
 def release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Release]:
     root = tmp_path_factory.mktemp("release")
-    for path in tracked():
-        (root / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy2(ROOT / path, root / path, follow_symlinks=False)
+    copy_checkout(root)
     files = functools.partial(http.server.SimpleHTTPRequestHandler, directory=root / "dist/programs")
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), files) as server:
         threading.Thread(target=server.serve_forever).start()

@@ -17,6 +17,21 @@ from tests.machines import roots
 #: Where a machine finds those ports of this host's loopback that it ``reaches``. It reaches nothing else.
 HOST = "10.0.2.100"
 _BOOT_S = 300.0
+#: Arguments: the disk, a mount point, the files for /mnt, the user, the command.
+_ENTER = """
+ip link set lo up
+hostname device
+mount -o loop "$1" "$2"
+cd "$2"
+mount --bind -o ro "$3" mnt
+mount -t proc proc proc
+mount -t sysfs sys sys
+mount --rbind /dev dev
+mount -t tmpfs shm dev/shm
+pivot_root . media
+umount -l /media
+exec su - "$4" -c "$5"
+"""
 
 
 class Done(NamedTuple):
@@ -86,6 +101,24 @@ class Machine:
     def __exit__(self, *_failure: object) -> None:
         self.cut_power()
         self._disk.unlink()
+
+    def run_unbooted(self, command: str, files: Path, *, user: str = "root") -> Done:
+        """Run a line of shell in the system on the disk, on this host's kernel, before the machine is on.
+
+        Without KVM that is twenty times as fast. The command has no network, and finds ``files`` in ``/mnt``.
+        """
+        (root := self._disk.with_name("root")).mkdir(exist_ok=True)
+        own = ("--mount", "--net", "--uts", "--ipc", "--pid", "--fork", "--kill-child")
+        ran = subprocess.run(
+            ["unshare", *own, "sh", "-ec", _ENTER, "sh", self._disk, root, files, user, command],
+            env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        return Done(ran.returncode, ran.stdout)
 
     def boot(self) -> None:
         """Turn the machine on, and wait until root can log in."""

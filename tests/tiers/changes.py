@@ -10,6 +10,7 @@ import functools
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -122,6 +123,7 @@ SOURCES = {
 }
 #: What every test loads, and the server that starts its programs.
 _SHARED = ("tests/conftest.py", "tests/integration/conftest.py", "tests/launching/server.py")
+_PROOF = re.compile(r"^pytestmark = (\[[^]]*?)?pytest\.mark\.proof\(", re.MULTILINE)
 _IMPORT = re.compile(r"^\s*from (tests[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 
 
@@ -138,6 +140,13 @@ def tracked() -> list[str]:
     return sorted({path for path in listed.split("\0") if (ROOT / path).is_file()})
 
 
+def copy_checkout(folder: Path) -> None:
+    """Copy the checkout as it is now, without what was built in it."""
+    for path in tracked():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(ROOT / path, folder / path, follow_symlinks=False)
+
+
 @functools.cache
 def _imported_by(path: str) -> list[str]:
     """Return the files below ``tests/`` that a file imports."""
@@ -147,9 +156,15 @@ def _imported_by(path: str) -> list[str]:
     return [file for file in files if (ROOT / file).is_file() and not is_below(file, "tests/tiers")]
 
 
+def _is_proof(path: str) -> bool:
+    """Return whether all tests of a file belong to a proof."""
+    return bool(area_of(path) and path.endswith(".py") and _PROOF.search((ROOT / path).read_text()))
+
+
 def files_of(area: str, files: Iterable[str]) -> set[str]:
     """Return the sources of an area, its tests, and the helpers that those import."""
     chosen = {path for path in files if area_of(path) == area or area in (areas_of_source(path) or ())}
+    chosen = {path for path in chosen if not _is_proof(path)}
     waiting = [*_SHARED, *(path for path in chosen if is_below(path, "tests"))]
     while waiting:
         chosen.add(path := waiting.pop())

@@ -1,16 +1,15 @@
 """The README from a clone, on two machines with Debian 13: ``make proof ONLY=install``.
 
-Neither machine has internet. The first one gets Rust's crates and PyPI's wheels on a disk instead.
+Neither machine has internet. The first one gets Rust's crates and PyPI's wheels in a folder instead,
+and builds before it boots, because an emulated compiler would take an hour.
 """
 
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -19,83 +18,68 @@ from tests import readme
 from tests.integration.commands.test_today import BUILD, PAGE, WEB
 from tests.machines import roots
 from tests.machines.machine import Machine, cable
-from tests.tiers.changes import ROOT, tracked
+from tests.tiers.changes import ROOT, copy_checkout
 
 pytestmark = [pytest.mark.proof("install"), pytest.mark.timeout(7200)]
 
 (PACKAGES,) = re.findall(r"apt-get install ([\w -]+)", readme.README)
+UP = next(line for line in readme.commands() if "up --at-boot" in line)
 DOCKER = ("docker.io", "docker-compose")
 COMPOSE = f"""{WEB}\
     deploy: {{placement: {{constraints: ["node.hostname == garden"]}}}}
     volumes: ["data:/data"]
 volumes: {{data: {{}}}}
 """
-OFFLINE = """
-mount -o ro /dev/vdb /mnt
-printf '[global]\\nno-index = true\\nfind-links = /mnt/wheels\\n' >/etc/pip.conf
+#: Stands for  git clone,  and points pip and cargo to the files in place of the internet.
+CLONE = """
+cp -a /mnt/swarmlet . && mkdir -p .cargo .config/pip
+printf '[global]\\nno-index = true\\nfind-links = /mnt/wheels\\n' >.config/pip/pip.conf
+printf '[source]\\ncrates-io.replace-with = "mnt"\\nmnt.directory = "/mnt/crates"\\n' >.cargo/config.toml
 """
-NGINX = """docker import -c 'CMD ["/usr/sbin/nginx", "-g", "daemon off;"]' /mnt/nginx.tar nginx"""
+NGINX = """docker import -c 'CMD ["/usr/sbin/nginx", "-g", "daemon off;"]' /nginx.tar nginx"""
 
 
 @pytest.fixture(scope="module")
-def disk(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A disk with the checkout, and with everything that its build downloads."""
-    folder = tmp_path_factory.mktemp("disk")
-    files = folder / "files"
-    for path in tracked():
-        (files / "swarmlet" / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(ROOT / path, files / "swarmlet" / path, follow_symlinks=False)
-    shutil.copy(roots.nginx(), files / "nginx.tar")
-    pip = [
-        sys.executable,
-        "-m",
-        "pip",
-        "download",
-        "--quiet",
-        "--only-binary=:all:",
-        f"--dest={files}/wheels",
-    ]
-    locked = ["--no-deps", f"--constraint={ROOT}/requirements.lock"]
+def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A folder with the checkout, and with everything that its builds download."""
+    files = tmp_path_factory.mktemp("files")
+    copy_checkout(files / "swarmlet")
+    pip = [sys.executable, "-m", "pip", "download", "--quiet", "--only-binary=:all:", "--no-deps"]
+    pip += [f"--dest={files}/wheels", "--constraint=requirements.lock"]
     tools = re.findall(r"\w+==[\d.]+", (ROOT / "scripts/wheel.sh").read_text())
     for words in (
-        ["cargo", "vendor", "--quiet", "--locked", files / "cargo/registry/src/vendor"],
-        [
-            *pip,
-            "--python-version=3.13",
-            "--no-deps",
-            "pip",
-            *tools,
-            f"--requirement={ROOT}/requirements.lock",
-        ],
-        *([*pip, *locked, f"--python-version=3.{minor}", "msgspec"] for minor in range(11, 16)),
-        [*pip, *locked, "--python-version=3.11", "zeroconf", "charset-normalizer"],
+        ["cargo", "vendor", "--quiet", "--locked", files / "crates"],
+        [*pip, "--python-version=3.13", "pip", *tools, "--requirement=requirements.lock"],
+        *([*pip, f"--python-version=3.{minor}", "msgspec"] for minor in range(11, 16)),
+        [*pip, "--python-version=3.11", "zeroconf", "charset-normalizer"],
         ["chmod", "-R", "a+rX", files],
-        ["mke2fs", "-q", "-t", "ext4", "-d", files, folder / "disk", "2G"],
     ):
         subprocess.run(words, cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
-    return folder / "disk"
+    return files
 
 
 @pytest.fixture
-def machines(disk: Path, tmp_path: Path) -> Iterator[tuple[Machine, Machine]]:
-    """A server with the README's packages and with Docker for ``build:``, and a device with Docker."""
-    drive = ("-drive", f"file={disk},if=virtio,format=raw,readonly=on")
+def machines(files: Path, tmp_path: Path) -> tuple[Machine, Machine]:
+    """A server with the README's packages and a clone, and a device. Both have Docker, and are still off."""
     systems = roots.with_engine(*DOCKER, *PACKAGES.split()), roots.with_engine(*DOCKER)
-    sizes = ("-m", "4096", "-smp", "2"), ("-m", "2048")
     server, device = (
-        Machine(system, tmp_path / end.name, kernel=roots.kernel(13), lan=end, options=(*size, *drive))
-        for system, size, end in zip(systems, sizes, cable(tmp_path, "server", "garden"), strict=True)
+        Machine(system, tmp_path / end.name, kernel=roots.kernel(13), lan=end, options=("-m", "2048"))
+        for system, end in zip(systems, cable(tmp_path, "server", "garden"), strict=True)
     )
-    with server, device:
-        server.run(OFFLINE)
-        sources = '[source.crates-io]\nreplace-with = "disk"\n[source.disk]\ndirectory = "{}"\n'
-        config = sources.format("/mnt/cargo/registry/src/vendor")
-        server.run(
-            "cp -a /mnt/swarmlet .; mkdir .cargo; cat >.cargo/config.toml", user=roots.USER, stdin=config
-        )
-        server.run(f"{NGINX} && usermod -aG docker {roots.USER}")
-        device.run(f"mount -o ro /dev/vdb /mnt && {NGINX}")
-        yield server, device
+    assert server.run_unbooted(CLONE, files, user=roots.USER) == (0, "")
+    return server, device
+
+
+def made(server: Machine, files: Path, target: str) -> str:
+    """Type the README's line for a target of make."""
+    (line,), began = (
+        {line for line in readme.commands() if line.startswith(f"make {target}")},
+        time.monotonic(),
+    )
+    done = server.run_unbooted(f"cd swarmlet && {line}", files, user=roots.USER)
+    print(f"server$ {line}   # {time.monotonic() - began:.0f} s\n{done.text[-20_000:]}")
+    assert done.code == 0
+    return done.text
 
 
 def typed(machine: Machine, line: str, **how: object) -> str:
@@ -105,13 +89,29 @@ def typed(machine: Machine, line: str, **how: object) -> str:
     return done.text
 
 
-def test_the_readme_leads_from_a_clone_to_an_app_on_a_second_machine(machines) -> None:
+def test_the_demo_and_the_quick_tests_pass_for_a_user(machines, files: Path) -> None:
+    made(machines[0], files, "demo")
+    assert " passed" in made(machines[0], files, "test")
+
+
+def test_the_readme_leads_from_a_clone_to_an_app_on_a_second_machine(machines, files: Path) -> None:
     server, device = machines
-    install, up = (
-        next(line for line in readme.commands() if words in line) for words in ("make install", "up --at")
-    )
-    assert "hands out an agent to x86_64" in typed(server, f"cd swarmlet && {install}", seconds=5400)
-    said = typed(server, up, terminal=True)
+    assert "hands out an agent to x86_64" in made(server, files, "install")
+    with server, device:
+        for machine in machines:
+            machine.put(roots.nginx(), "/nginx.tar")
+            machine.run(f"{NGINX} && usermod -aG docker {roots.USER}")
+        joins_and_deploys(server, device)
+        survives_a_power_cut(server, device)
+        command = server.run(
+            "stratoswarm cluster create-join-token -o curl 2>/dev/null", user=roots.USER
+        ).text
+        stays_the_same_and_leaves_nothing(server, device, command)
+        is_led_to_containers(server, device, command)
+
+
+def joins_and_deploys(server: Machine, device: Machine) -> None:
+    said = typed(server, UP, terminal=True)
     assert "allows containers" in said
     joined = typed(device, "sh", stdin=re.search(r"(?m)^\(curl .*\| sh$", said)[0])
     assert "accepting work as garden" in joined
@@ -123,22 +123,26 @@ def test_the_readme_leads_from_a_clone_to_an_app_on_a_second_machine(machines) -
     typed(server, PAGE)
     device.run("docker exec $(docker ps -q --filter name=web) /usr/bin/busybox touch /data/kept; sync")
 
-    for machine in machines:
+
+def survives_a_power_cut(server: Machine, device: Machine) -> None:
+    for machine in (server, device):
         machine.cut_power()
-    for machine in reversed(machines):
+    for machine in (device, server):
         machine.boot()
     server.until(PAGE, 600, user=roots.USER)
     device.run("docker exec $(docker ps -q --filter name=web) /usr/bin/busybox ls /data/kept")
 
-    # The same command again keeps the node, and uninstalling leaves nothing of the agent.
-    again = server.run("stratoswarm cluster create-join-token -o curl 2>/dev/null", user=roots.USER).text
-    assert "is garden of the cluster stratoswarm already" in typed(device, "sh", stdin=again)
+
+def stays_the_same_and_leaves_nothing(server: Machine, device: Machine, command: str) -> None:
+    assert "is garden of the cluster stratoswarm already" in typed(device, "sh", stdin=command)
     typed(server, "stratoswarm stop --app shop")
     typed(device, "sudo swarmlet leave --uninstall")
     assert device.run("find /usr/local -name '*swarmlet*'").text == ""
 
-    # A token without containers: the join, the list and the refusal lead to the fix.
-    joined = typed(device, "sh", stdin=again)
+
+def is_led_to_containers(server: Machine, device: Machine, command: str) -> None:
+    """Join with a token without containers; the join, the list and a refusal name the fix."""
+    joined = typed(device, "sh", stdin=command)
     (grant,), (on_node,) = (
         re.findall(start, joined) for start in ("stratoswarm nodes grant .*", "sudo swarmlet join .*")
     )

@@ -19,14 +19,11 @@ def test_the_node_of_up_serves_domains_after_failed_starts_and_other_options(tmp
     with home_in(tmp_path) as home:
         home.up(SWARM_READABLE_DIRS=str(Path(program).parent))
         outside = home.host("outside")
-        home.device("attic", token=home.token("--allow", "ports"))
-        home.wait_state("attic", "ready")
         for wrong in ("/no/caddy", "/nor/here"):
             assert home.stratoswarm("domains", "on", "--program", wrong).returncode
         root, _ = certificate(tmp_path, "DNS:authority.example")
         authority = "--authority", "https://127.0.0.1:14000/dir", "--authority-root", str(root)
         assert home.stratoswarm_ok("domains", "on", "--program", program, *authority) == "domains are on\n"
-        assert home.ask("/v1/cluster")["local_nodes"] == [home.own_node]
         home.deploy({"app": "shop", "workloads": {"web": server("web", "shop.internal", home.own_node)}})
         visitor = Visitor(outside, home.desk.address, home.stratoswarm_ok("domains", "root"))
         eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain")
@@ -38,3 +35,19 @@ def test_the_node_of_up_serves_domains_after_failed_starts_and_other_options(tmp
         home.stratoswarm_ok("domains", "on", "--program", program)
         eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain again")
         assert visitor.ask("https://shop.internal").json["name"] == "web"
+
+
+def test_a_user_who_is_logged_in_gets_the_node_of_up_too(tmp_path: Path) -> None:
+    program = caddy()
+    with home_in(tmp_path) as home:
+        home.up(
+            STRATOSWARM_API="127.0.0.1", SWARM_READABLE_DIRS=str(Path(program).parent), SWARM_NODE_NAME="vps"
+        )
+        home.device("attic", token=home.token("--allow", "ports"))
+        home.wait_state("attic", "ready")
+        invitation = home.stratoswarm_ok("users", "invite", "ana", "--role", "admin", "-q").split()[-1]
+        for words in (("login", invitation), ("domains", "on", "--program", program)):
+            command = [*home.of_cluster.stratoswarm, *words]
+            typed = home.start(command, "ana.log", home.desk, XDG_CONFIG_HOME=str(tmp_path / "ana"))
+            assert typed.process.wait(120) == 0, typed.output
+        assert home.view("domains")["proxy"]["node"] == "vps"
