@@ -27,7 +27,7 @@ elif ! answers 'import asyncio, ssl, venv, zipfile, zlib'; then
 elif ! answers "import os, sys; sys.exit(os.uname().machine != '$machine' or sys.maxsize < 2**32)"; then
   problem "its Python is not a 64-bit program for $machine"
 fi
-glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null </dev/null)
+glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)
 case $glibc in
 '') problem 'it has no glibc, and needs 2.28 or newer' && packages= ;;
 'glibc 2.'[0-9] | 'glibc 2.1'[0-9] | 'glibc 2.2'[0-7]) problem "it has $glibc, and needs 2.28 or newer" && packages= ;;

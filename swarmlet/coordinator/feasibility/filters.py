@@ -42,6 +42,12 @@ class NodeRefusal(NamedTuple):
     filter: str
     reason: str
 
+    def about(self, name: str) -> NodeRefusal:
+        """Return this refusal with a node's name in the command that it may have."""
+        return (
+            self._replace(reason=self.reason.replace("NODE", name)) if self.filter == "capability" else self
+        )
+
 
 class _Resource(NamedTuple):
     """A resource that is requested in amounts, with its texts for refusals."""

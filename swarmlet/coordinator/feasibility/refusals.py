@@ -57,7 +57,7 @@ class Refusals:
 
     def first(self, count: int) -> list[tuple[str, NodeRefusal]]:
         """Return the first nodes by name, each with its reason."""
-        return [(node_ref.name, refusal) for node_ref, refusal in self.node_refs(count)]
+        return [(node_ref.name, refusal.about(node_ref.name)) for node_ref, refusal in self.node_refs(count)]
 
     def node_refs(self, count: int) -> list[tuple[NodeRef, NodeRefusal]]:
         """Return the first nodes by name, with their uids and reasons."""
@@ -97,7 +97,7 @@ class Refusals:
             merged[reason] = merged.get(reason, _Refusing()).plus(count, first, filter_name)
         if not merged:
             return "the cluster has no node"
-        parts = [f"{_names(merged[reason])}: {reason}" for reason in _commonest(merged, _REASONS)]
+        parts = [_part(merged[reason], reason) for reason in _commonest(merged, _REASONS)]
         more = len(inherited) + sum(reason not in inherited for reason in own_reasons) - _REASONS
         return "; ".join(filter(None, (self._cause, *parts))) + (f"; and {more} more" if more > 0 else "")
 
@@ -118,6 +118,12 @@ def _commonest(reasons: dict[str, _Refusing], count: int) -> list[str]:
         reasons,
         key=lambda reason: (_LATE.get(reasons[reason].filter, 0), -reasons[reason].many, reason),
     )
+
+
+def _part(refusing: _Refusing, reason: str) -> str:
+    if refusing.many == 1:
+        reason = NodeRefusal(refusing.filter, reason).about(refusing.first[0].name).reason
+    return f"{_names(refusing)}: {reason}"
 
 
 def _names(refusing: _Refusing) -> str:

@@ -125,7 +125,7 @@ def choose_seat(candidates: Candidates, seat: AppPlacement, *, table: int) -> Ch
     rows = candidates.best_rows(table)
     if pick := candidates.place_on(seat.node.node_uid):
         return Choice(pick._replace(table=rows), refused)
-    reason = seat.why_not(refusal)
+    reason = seat.why_not(refusal and refusal.about(seat.node.name))
     return Choice(None, [(seat.node.name, reason)], reason.reason)
 
 

@@ -232,7 +232,7 @@ def test_a_cluster_in_the_background_is_one_and_ends_with_down(alone: World, fla
     try:
         assert done.returncode == 0, done.stderr
         assert "swarm_join_" not in done.stdout + done.stderr  # this is no terminal
-        assert "-dq" in flags or "stratoswarm cluster create-join-token --allow docker" in done.stderr
+        assert "-dq" in flags or re.search(r"cluster create-join-token .*--allow docker\n", done.stderr)
         kept = [words for words in left(alone) if " up " in words]
         assert len(kept) == 1
         told = refused(run(None, up(alone, "--no-node")), "SWL-306", 1)

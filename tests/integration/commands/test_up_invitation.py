@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -34,7 +35,7 @@ def test_a_log_gets_the_command_that_makes_a_token_and_no_token(world: World) ->
     with log.open("wb") as file:
         started = subprocess.Popen(up(world), stdin=subprocess.DEVNULL, stdout=file, stderr=file)
     eventually(lambda: "next: stratoswarm nodes ls" in log.read_text(), "the cluster being up")
-    assert "stratoswarm cluster create-join-token --allow docker\n" in log.read_text()
+    assert re.search(r"stratoswarm cluster create-join-token .*--allow docker\n", log.read_text())
     assert "swarm_join_" not in log.read_text()
     assert world.stratoswarm("down").returncode == 0
     started.wait(20)

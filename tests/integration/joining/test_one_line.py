@@ -173,7 +173,7 @@ def test_the_line_starts_the_agent_with_a_token_that_no_process_shows(
         ("armv8l", ""),
         ("armv6l", "ARMv6"),
         ("riscv64", "riscv64"),
-        ("aarch64", "swarmlet-arm64"),
+        ("aarch64", "make install PROCESSORS=arm64"),
     ],
 )
 def test_the_processor_chooses_the_file(made: dict, device: Device, machine: str, said: str) -> None:

@@ -266,7 +266,11 @@ def test_t11_a_token_comes_by_file_by_standard_input_and_by_the_variable_that_na
         done = subprocess.run(
             command,
             stdin=source if way in {"dash", "stdin"} else subprocess.DEVNULL,
-            env={**os.environ, **env},
+            env={
+                **os.environ,
+                "SWARM_DOCKER_HOST": "off",
+                **env,
+            },  # an unused engine has a warning of its own
             capture_output=True,
             text=True,
             timeout=30,

@@ -132,13 +132,13 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
         (
             ("docker",),
             (),
-            "n: containers may not begin as root there: stratoswarm nodes grant NODE --allow root",
+            "n: containers may not begin as root there: stratoswarm nodes grant n --allow root",
             "stratoswarm nodes grant n --allow root",
         ),
         (
             (),
             (),
-            "n: its token did not allow docker: stratoswarm nodes grant NODE --allow docker,root",
+            "n: its token did not allow docker: stratoswarm nodes grant n --allow docker,root",
             "stratoswarm nodes grant n --allow docker,root",
         ),
         (("docker", "root"), (), "", ""),

@@ -52,7 +52,7 @@ def test_the_list_the_node_and_a_refusal_name_the_same_fix(engine, capabilities,
     assert with_engine_fix(node_view(cluster.nodes["uid-n"], (), None), cluster).engine_fix == fix
     assert prospect_of(cluster, cluster.workloads["w"]).remedy == fix
     reason = plan(cluster, ("w",), PlanContext(0)).pending["w"]
-    assert reason.replace("NODE", "n").endswith(fix)
+    assert reason.endswith(fix)
 
 
 def test_nodes_with_one_cause_share_a_note() -> None:
