@@ -139,7 +139,6 @@ def task_of_release(commit: str, directory: Path) -> Counts:
     """Return the counts of a task on the agent of a release."""
     directory.mkdir()
     world = founded(directory)
-    directory.mkdir()
     python = released.programs(commit).swarmlet[:-2]
     counter = Counter(directory, "agent", "swarmlet.cli.node:main", python)
     try:
