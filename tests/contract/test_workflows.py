@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
@@ -390,3 +391,12 @@ def test_cargo_is_told_how_to_link_and_what_not_to_tell(tmp_path: Path) -> None:
     refused = prepare("musllinux_1_2_armv7l")
     assert refused.returncode == 2
     assert "the source of Rust's standard library is not in" in refused.stderr
+
+
+def test_no_locked_crate_needs_a_newer_rust_than_the_readme_asks_for() -> None:
+    """That is the Rust of Debian 13, and CI has a newer one."""
+    host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
+    words = ["cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}"]
+    crates = json.loads(subprocess.check_output(words, cwd=ROOT))["packages"]
+    needed = {crate["name"]: int((crate["rust_version"] or "1.0").split(".")[1]) for crate in crates}
+    assert f"Rust 1.{max(needed.values())} or newer" in (ROOT / "README.md").read_text(), needed

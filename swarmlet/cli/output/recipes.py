@@ -159,7 +159,8 @@ def systemd(invitation: Invitation) -> str:
     """
     if invitation.installer is not None and not published.is_published():
         command = join_command.curl(invitation.installer, invitation.token)
-        return f"{_head(invitation, 'curl', _BESIDE)}{command}\n"
+        needs = "curl,\n# and Python 3.11 or newer if the coordinator is from  make install"
+        return f"{_head(invitation, needs, _BESIDE)}{command}\n"
     body = (
         _token(invitation)
         + "".join(f"{line} </dev/null\n" for line in _install())
@@ -265,7 +266,10 @@ def _install() -> list[str]:
 
 
 def _and_image() -> str:
-    return "" if published.is_published() else f",\n# and the image {published.LOCAL_IMAGE} from  make image"
+    if published.is_published():
+        return ""
+    image = published.LOCAL_IMAGE
+    return f",\n# and the image {image} from  make image:\n#   docker save {image} | ssh DEVICE docker load\n# copies it there"
 
 
 def _and_wheel() -> str:

@@ -185,9 +185,9 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
 
 
 def _engine_remedy(cluster: ClusterState, demand: Demand) -> str:
-    """Return the step that lets a node use an engine which is closed to its agent."""
+    """Return the step that lets a node use the container engine that it has."""
     for facts, groups in _ready_first(cluster) if demand.kind.needs_engine else ():
-        unused = None if facts.engine else unused_engine_of(facts)
+        unused = unused_engine_of(facts)
         opened = facts._replace(
             engine=True,
             docker=True,

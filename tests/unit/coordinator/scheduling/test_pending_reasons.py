@@ -64,7 +64,7 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
         (
             [node(profile=profile(engine="docker 27"))],
             IMAGE,
-            "stratoswarm nodes grant n --allow docker",
+            "stratoswarm nodes grant n --allow docker,root",
         ),
         ([node(capabilities=("docker",))], IMAGE, START_ENGINE),
         ([node()], IMAGE, f"stratoswarm nodes grant n --allow docker, and {START_ENGINE}"),

@@ -37,6 +37,7 @@ def cluster_of(engine: EngineReport, capabilities: tuple[str, ...], *nodes: str)
     [
         (EngineReport(closed=CLOSED_TO_SERVICE), (), f"{GRANT}  and then {ON_NODE}"),
         (EngineReport(closed=CLOSED_TO_SERVICE), ALLOWED, ON_NODE),
+        (EngineReport("docker 28"), (), GRANT),
         (
             EngineReport(closed=CLOSED_TO_USER),
             ALLOWED,
