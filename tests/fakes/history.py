@@ -182,6 +182,16 @@ def report(number: int, *observations: Observation) -> cw.ReportObserved:
 # ---- the application functions without threads
 
 
+class _SelfClosing(sqlite3.Connection):
+    def __del__(self) -> None:
+        self.close()
+
+
+def in_memory() -> sqlite3.Connection:
+    """Return a database that nobody has to close; Python 3.13 warns of an ordinary one."""
+    return sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False, factory=_SelfClosing)
+
+
 class Bench:
     """A database and the application functions, as the writing thread uses them, one command at a time.
 
@@ -192,7 +202,7 @@ class Bench:
         if path is not None:
             self.db = open_writer(path)
             return
-        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.db = in_memory()
         self.db.execute("PRAGMA foreign_keys = ON")
         migrate(self.db)
 

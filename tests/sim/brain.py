@@ -5,6 +5,7 @@ The shells are left out; what they do between two decisions is done here in the 
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from pathlib import Path
 
@@ -28,6 +29,9 @@ from swarmlet.model.membership import NodeState
 from tests.fakes.conservation import audit_counts
 from tests.fakes.records import profile
 from tests.sim.clockwork import Clockwork, Wire
+
+#: The databases of the current test, which ``conftest.py`` closes after it.
+OPEN = contextlib.ExitStack()
 
 HEARTBEAT_S = 5.0
 SUSPECT_S = 12.5
@@ -59,7 +63,7 @@ class Brain:
 
     def __init__(self, clock: Clockwork, directory: Path) -> None:
         self.clock = clock
-        self._db = open_writer(directory / "cluster.db")
+        self._db = OPEN.enter_context(contextlib.closing(open_writer(directory / "cluster.db")))
         self._db.execute("PRAGMA synchronous = OFF")  # the machine does not crash in here, only the process
         self.up = False
         self.placed = 0

@@ -269,7 +269,8 @@ def _and_image() -> str:
     if published.is_published():
         return ""
     image = published.LOCAL_IMAGE
-    return f",\n# and the image {image} from  make image:\n#   docker save {image} | ssh DEVICE docker load\n# copies it there"
+    copy = f"docker save {image} | ssh DEVICE docker load"
+    return f",\n# and the image {image} from  make image;\n# {copy}  copies it there"
 
 
 def _and_wheel() -> str:

@@ -67,6 +67,11 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated_writer")
     assert "swarmlet.transfer" not in found
     assert not {name for name in found if name.startswith(several)}
+
+
+@pytest.mark.core  # the count depends on the version of Python
+def test_a_coordinator_that_is_alone_loads_few_modules():
+    found = loaded("import swarmlet.coordinator.process")
     assert len([one for one in found if not one.startswith("pattern:")]) <= 923
 
 

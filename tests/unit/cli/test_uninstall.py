@@ -127,6 +127,7 @@ def test_a_cluster_of_another_user_is_named_before_a_second_one_is_advised(home,
     assert other_clusters.with_others(away).next.startswith("the same command as nobody")
     assert other_clusters.beside_users().endswith("then each command as nobody")
     monkeypatch.setenv("SUDO_USER", "nobody")
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert services.other_node(f"{home}/none").startswith("the same command without sudo")
 
 

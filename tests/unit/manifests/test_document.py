@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import time
 from typing import Any
 
@@ -130,7 +131,8 @@ def test_json_is_read_with_its_tabs_and_escapes() -> None:
         root, _ = read(JSON.encode(), name)
         assert plain(root) == {"app": "shop", "text": "😀 \\ud83d /", "count": "1.10"}
         assert lines(root)["count"] == 4
-    assert refused('{"a": 1,\n}', "shop.json")[0] == 2
+    # Python 3.13 points at the comma, and older ones at what follows it.
+    assert refused('{"a": 1,\n}', "shop.json")[0] == (2 if sys.version_info < (3, 13) else 1)
 
 
 TOML = """\

@@ -36,7 +36,9 @@ async def versions(client: Client) -> list[dict]:
 
 async def said(client: Client, query: str = "people=true") -> list[str]:
     items = (await client.ask("GET", f"/v1/audit?{query}"))[1]["items"]
-    return [one["sentence"].partition(" ")[2] for one in items if one["actor"] != "test"]
+    return [
+        re.sub(r"^(the local user )?\S+ ", "", one["sentence"]) for one in items if one["actor"] != "test"
+    ]
 
 
 async def test_an_earlier_version_comes_back_whole_with_todays_replicas(tmp_path) -> None:

@@ -137,7 +137,7 @@ def test_writes_without_a_pause_neither_end_up_half_in_it_nor_hold_it_up(
 ) -> None:
     """Each transaction writes two rows: a copy of one moment holds as many of the one as of the other."""
     database = cluster / archive_format.DATABASE
-    with sqlite3.connect(database) as db:
+    with contextlib.closing(sqlite3.connect(database)) as db, db:
         db.execute("CREATE TABLE one (at INTEGER)")
         db.execute("CREATE TABLE two (at INTEGER, filler BLOB)")
     ended, largest = threading.Event(), 0

@@ -18,6 +18,7 @@ from tests.fakes.history import (
     Bench,
     admit,
     confirm,
+    in_memory,
     mint,
     recall,
     recover,
@@ -139,7 +140,7 @@ def _take_back(db: sqlite3.Connection, before: dict[str, list]) -> None:
 
 
 def _made_of(migrations: tuple[tuple[str, ...], ...]) -> sqlite3.Connection:
-    db = sqlite3.connect(":memory:")
+    db = in_memory()
     for statement in (one for migration in migrations for one in migration):
         db.execute(statement)
     return db

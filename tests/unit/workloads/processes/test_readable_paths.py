@@ -26,6 +26,7 @@ from tests.unit.workloads.samples import assignment
 def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A machine whose system is one directory ``opt``, where people put things of their own."""
     place = make(tmp_path / "opt", "tool/bin/tool", "vendor/file")
+    monkeypatch.setattr(os, "geteuid", lambda: 0)  # the files of a system belong to no ordinary agent's user
     monkeypatch.setattr(readable_paths, "SYSTEM", (str(place), str(tmp_path / "missing")))
     monkeypatch.setattr(readable_paths, "_MIXED", (str(place),))
     monkeypatch.setattr(readable_paths, "_LINKED", (str(place),))
