@@ -23,7 +23,7 @@ jobs:
   check:
     name: lint, test, image (amd64)
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120 # with every area, and an image that is built from nothing
     permissions:
       contents: read # to check out
     steps:
