@@ -102,7 +102,8 @@ def choose(name: str) -> None:
         base = directory()
         base.mkdir(mode=0o700, parents=True, exist_ok=True)
         draft = base / f".{_CHOSEN}.{os.getpid()}"
-        draft.write_text(name + "\n", "utf-8")
+        draft.unlink(missing_ok=True)
+        _write(draft, name + "\n")
         draft.replace(base / _CHOSEN)
 
 

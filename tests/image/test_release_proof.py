@@ -104,7 +104,7 @@ def test_the_images_keep_their_budgets_and_one_line_installs_the_programs(releas
         assert machine.run("find /usr/local -name '*swarm*'").text == ""
         archive.write_bytes(whole)
         said = machine.run(line, user=roots.USER, terminal=True).text
-        assert re.search(r"(?m)^\(curl .*\| sh$", said), said
+        assert re.search(r"(?m)^\(curl .*\| sh\r*$", said), said
         machine.power_cycle()
         machine.until("stratoswarm run --attach -- echo it works | grep 'it works'", user=roots.USER)
         for form, name in (

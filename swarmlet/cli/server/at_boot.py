@@ -90,6 +90,7 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
             render.say(sudo_login.log_in(caller, start.cluster, Api(socket_of(directory))))
         except SwarmletError as failure:
             render.warn(f"commands need sudo, as {caller.pw_name} could not be logged in: {failure.what}")
+        os.sync()  # people test a new service by pulling the plug
     installation.report(_UNDO)
     return Exit.DONE
 
