@@ -19,8 +19,9 @@ _UNSTEADY = (
 )
 _CALL = re.compile(r"^\d+ +(\w+)\((.*)", re.MULTILINE)
 _MAKING = frozenset({"mkdir", "mkdirat", "symlink", "symlinkat", "link", "linkat", "creat"})
-#: Paths that depend on the machine and the test's place (control groups, mount points), and our own file.
-_ASIDE = re.compile(r'"/sys/|"/proc/|/work/[^/]+/tmp/|\.calls"')
+#: Paths that depend on the machine and the test's place (control groups, mount points), our own file, and
+#: SQLite's log, which each reading thread opens with O_CREAT at its first read.
+_ASIDE = re.compile(r'"/sys/|"/proc/|/work/[^/]+/tmp/|\.calls"|\.db-wal"')
 _COUNTED = Path(__file__).with_name("counted.py")
 _SYNCS = frozenset({"fsync", "fdatasync"})
 

@@ -104,6 +104,13 @@ def _found(args: argparse.Namespace, render: Renderer) -> str:
     return record.cluster_id
 
 
+def _found_for_up(args: argparse.Namespace, render: Renderer) -> None:
+    """Create the cluster. Scripts get its ID on standard output; people have no use for it."""
+    cluster_id = _found(args, render)
+    if not sys.stdout.isatty():
+        render.out(cluster_id)
+
+
 def add_start(parser: Parser) -> None:
     """Add the options of ``cluster start``."""
     add_common(parser)
@@ -264,7 +271,7 @@ def _up(
     """Keep a coordinator running, and the ``node`` of this machine, or a new node without one."""
     founded = not os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110
     if founded:
-        render.out(_found(args, render))
+        _found_for_up(args, render)
     api, record = Api(socket_of(directory)), Record(directory)
     children: list[up.Child] = []
     meanwhile = up.Meanwhile(node, children, record, render)
@@ -354,7 +361,7 @@ def _steps(args: argparse.Namespace, render: Renderer) -> at_boot.Steps:
         has_database = os.path.exists(f"{directory}/{coordinator_paths.DATABASE}")  # noqa: PTH110
         is_new = not has_database and _known_node(directory) is None
         if is_new:
-            render.out(_found(args, render))
+            _found_for_up(args, render)
         if args.accept_clock:
             up.start_once(_coordinator_plan(args), directory, Api(socket_of(directory)))
         return is_new

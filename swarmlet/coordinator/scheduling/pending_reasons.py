@@ -114,12 +114,7 @@ _CURES = (
     _Cure(
         lambda facts: facts._replace(availability=Availability.ACTIVE), "stratoswarm nodes uncordon {name}"
     ),
-    _Cure(lambda facts: facts._replace(docker=True), "stratoswarm nodes grant {name} --allow docker"),
     _Cure(lambda facts: facts._replace(root=True), "stratoswarm nodes grant {name} --allow root"),
-    _Cure(
-        lambda facts: facts._replace(docker=True, root=True),
-        "stratoswarm nodes grant {name} --allow docker,root",
-    ),
     _Cure(
         lambda facts: facts._replace(rights=("host-network",)),
         "stratoswarm nodes grant {name} --allow host-network",

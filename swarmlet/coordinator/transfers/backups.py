@@ -202,10 +202,10 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     made_ms, receiver = steps.clock.wall_ms(), ReceiveTarget(application.name, request.folder)
     job.warn(*backup_warnings(steps.cluster, application, lender))
     for source, sender in sources.items():
-        job.report(f"copies from {source} to {lender.name}")
+        job.report(f"copying the data on {source}" + ("" if source == lender.name else f" to {lender.name}"))
         with commands_sealed(steps.cluster, application):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
-    job.report(f"writes the archive on {lender.name}")
+    job.report(f"writing the archive on {lender.name}")
     archive = ArchiveTarget(application.name, request.folder, tuple(sources), made_ms, request.keep)
     written = await steps.ask(lender.node_uid, archive, Written)
     await mark_backed_up(steps, application, made_ms)

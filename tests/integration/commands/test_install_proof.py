@@ -152,7 +152,5 @@ def is_led_to_containers(server: Machine, device: Machine, command: str) -> None
         assert on_node in told
     assert on_node in typed(server, grant)
     typed(device, on_node)
-    server.until(
-        "stratoswarm run --attach --constraint name==garden nginx -- /usr/sbin/nginx -v | grep version",
-        user=roots.USER,
-    )
+    version = "stratoswarm run --attach --constraint name==garden nginx -- /usr/sbin/nginx -v"
+    assert "nginx version" in typed(server, version)
