@@ -129,3 +129,28 @@ def test_every_requirement_that_is_named_is_explained() -> None:
     unknown = {number: str(path) for number, path in named.items() if number not in explained}
     assert not unknown
     assert not explained - named.keys(), "explained, and kept by nothing"
+
+
+def _searched(node: ast.AST) -> list[ast.expr]:
+    """Return the texts in which an expression looks for words."""
+    if isinstance(node, ast.Compare) and isinstance(node.ops[0], ast.In | ast.NotIn):
+        return node.comparators
+    if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
+        return []
+    if node.func.attr in {"search", "match", "fullmatch", "findall"}:
+        return node.args[-1:]
+    return [node.func.value] if node.func.attr in {"startswith", "endswith", "partition", "find"} else []
+
+
+def test_no_code_decides_by_the_wording_of_a_reason() -> None:
+    """Use ``cause_of`` (``model/causes.py``) instead."""
+    sentences = {"reason", "pending_reason", "state_reason", "why", "obstacle", "failing", "said"}
+    offenders = [
+        f"{path.relative_to(PACKAGE)}:{text.lineno}"
+        for path in PACKAGE.rglob("*.py")
+        if any(f".{name}" in path.read_text() for name in sentences)
+        for node in ast.walk(ast.parse(path.read_text()))
+        for text in _searched(node)
+        if isinstance(text, ast.Attribute) and text.attr in sentences
+    ]
+    assert offenders == []

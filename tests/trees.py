@@ -10,6 +10,7 @@ import os
 import random
 import stat
 import struct
+import tarfile
 from pathlib import Path
 from typing import NamedTuple
 
@@ -154,3 +155,9 @@ def _data_of(path: bytes) -> list[tuple[int, int, str]]:
             ranges.append(
                 (start, end, hashlib.sha256(os.pread(file.fileno(), end - start, start)).hexdigest())
             )
+
+
+def unpack(archive: tarfile.TarFile, place: Path, *names: str) -> None:
+    """Unpack an archive of the tests, or some files of it. Debian 12's Python has no filters for that."""
+    archive.extraction_filter = getattr(tarfile, "data_filter", None)
+    archive.extractall(place, [*map(archive.getmember, names)] or None)  # noqa: S202

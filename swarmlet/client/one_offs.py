@@ -16,6 +16,7 @@ from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.in_place import sources_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import OneOffRequest
@@ -52,7 +53,7 @@ def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> Workload
 
     item = wait_until(
         look,
-        lambda now: now.state is not WorkloadState.STARTING or ", which failed" in now.reason,
+        lambda now: now.state is not WorkloadState.STARTING or cause_of(now).kind == CauseKind.BLOCKED,
         timeout_s=None,
         late=partial(wait.late, 0),
         say=reporter.say,

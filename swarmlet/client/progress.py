@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import enum
-import re
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+from msgspec import UNSET
+
 from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
@@ -20,10 +22,6 @@ from swarmlet.model.workload import ends_by_itself
 _MOST_RESTARTS = 3
 #: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
 _PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
-#: Finds the name in the reason of a replica that waits for another workload of its application.
-_AWAITED = r"waits (?:for|until) ([^\s,]+)"
-#: Finds the name in the reason of a version that went back for the fault of another workload.
-_CULPRIT = r"(\S+) failed: "
 #: Seconds for which a workload has to wait for one that failed: the deployment may be going back.
 _BLOCKED_S = 3.0
 #: How many times ``healthy_for`` a new version is watched beyond its update if it does not listen yet, and
@@ -93,8 +91,7 @@ def awaited_tasks(items: Iterable[WorkloadView]) -> set[str]:
 
 def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbours) -> ChangeStatus:
     """Return a status by the order of the application: an awaited task counts at its end, for others too."""
-    blocker = re.match(_AWAITED, item.reason)
-    if status.end is None and blocker and blocker[1] in neighbours.failed:
+    if status.end is None and cause_of(item).other in neighbours.failed:
         return ChangeStatus(item.reason, End.FAILED, _BLOCKED_S)
     is_awaited = item.spec.together and not neighbours.awaited.isdisjoint(item.spec.together.names)
     if not is_awaited or not ends_by_itself(item.spec):
@@ -114,18 +111,14 @@ def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
 def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[[], bool]) -> ChangeStatus:
     """Return the status of an update that is through, with more time for a version that may soon die."""
     live, steady_s = _live(item), item.spec.update.healthy_for_s
-    if (
-        not item.spec.together
-        or item.spec.schedule
-        or not item.update
-        or item.update.phase is not Phase.SETTLED
-    ):
+    if item.spec.schedule or not item.update or item.update.phase is not Phase.SETTLED:
         return status
     if item.succeeded and item.spec.ports:
         return status._replace(well_s=_BLOCKED_S)
     if any(replica.restarts for replica in live):
         return status._replace(said=f"{status.said}, after a restart", well_s=_RESTARTED * steady_s)
-    if not any(replica.healthy for replica in live) and refuses_all():
+    # Coordinators since 0.4.0 wait for the ports themselves, and send a cause.
+    if item.cause is UNSET and not any(replica.healthy for replica in live) and refuses_all():
         return status._replace(well_s=_SILENT * steady_s)
     return status
 
@@ -149,8 +142,8 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     if item.version != expected.version:
         serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
         serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
-        culprit = re.match(_CULPRIT, status.said)
-        look = f"why {item.spec.app}/{culprit[1]}" if culprit else f"logs --previous {item.name}"
+        culprit = item.update and cause_of(item.update).other
+        look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
         look = f"stratoswarm {look}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
         serves = "the update is paused, and earlier replicas go on"
@@ -176,7 +169,7 @@ def why_waiting(update: UpdateView) -> str:
 def why_taken_back(name: str, update: UpdateView) -> str:
     """Return why a version failed, and the command that shows its output if the fault was its own."""
     why = f"version {update.failed} failed: {update.reason}"
-    if re.match(_CULPRIT, update.reason):
+    if cause_of(update).other:
         return why
     return f"{why}; what it wrote: stratoswarm logs --previous {name}"
 
@@ -246,8 +239,11 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     runs = f"version {update.version} runs on {update.updated} of {update.wanted}"
     if update.obstacle is None:
         watched = " and is watched there first" if update.phase is Phase.CANARY else ""
-        waits = "" if item.state is WorkloadState.RUNNING else _because(item.reason)
-        if item.spec.health and item.spec.health.readiness.only_tells and "health check failed" in waits:
+        kind = cause_of(item).kind
+        is_silent = kind == CauseKind.NOT_LISTENING
+        waits = _because(item.reason) if is_silent or item.state is not WorkloadState.RUNNING else ""
+        only_tells = item.spec.health and item.spec.health.readiness.only_tells
+        if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
             revert = f"stratoswarm update revert {item.name}  ends it now"
             waits += f"; it may be migrating data and has until its deadline;  {revert}"
         return ChangeStatus(f"{runs}{watched}{waits}")

@@ -26,6 +26,7 @@ from swarmlet.client.progress import (
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError
+from swarmlet.model.causes import names_error
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.rollout import Obstacle, Phase
@@ -107,7 +108,7 @@ def follow(
                 wait.warn_of_replicas(item, reporter)
                 results.append(Ended(followed.told, item, status.said, failure(followed.told, item, status)))
                 yield results[-1]
-                if pending and status.end is End.HOMELESS and LOST in item.reason:
+                if pending and status.end is End.HOMELESS and names_error(item.reason, LOST):
                     # Those that need it would wait for as long as a person takes to decide.
                     reporter.say("the rest goes on without being watched; look: stratoswarm ps")
                     return
@@ -122,7 +123,7 @@ def _taken_back(api: Api, results: Sequence[Ended]) -> list[ChangeView]:
     """Return the updates that went back after they were through, if no failure was seen."""
     if any(result.failure for result in results):
         return []
-    updates = (one.told for one in results if one.item.spec.together and one.told.change is Change.UPDATE)
+    updates = (one.told for one in results if one.told.change is Change.UPDATE)
     return [told for told in updates if api.workloads.get(told.workload_id).version < told.version]
 
 

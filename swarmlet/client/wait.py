@@ -13,11 +13,10 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import in_a_shell
 from swarmlet.errors import CATALOGUE, CatalogueEntry, Code, SwarmletError, WorkError, error
+from swarmlet.model.causes import Cause, CauseKind, cause_of
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import CHECK_FAILED
 from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
 from swarmlet.model.views import AssignmentView, Goal, WaitsFor, WorkloadView
-from swarmlet.model.volume_paths import DATA_ELSEWHERE, FILE_KEPT
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
 PLACE_S = 30.0
@@ -178,8 +177,8 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
     asked: set[str] = set()
 
     def advise(item: WorkloadView) -> None:
-        waiting = (replica.reason for replica in item.assignments if replica.state not in TERMINAL)
-        missing = [reason for reason in waiting if reason.startswith(Code.IMAGE_NOT_FOUND)]
+        waiting = (cause_of(replica) for replica in item.assignments if replica.state not in TERMINAL)
+        missing = [cause for cause in waiting if cause.code == Code.IMAGE_NOT_FOUND]
         image = _missing_image(item, missing) if missing else None
         if not image or image in asked:
             return
@@ -194,24 +193,19 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
     return advise
 
 
-def _missing_image(item: WorkloadView, reasons: Sequence[str]) -> str | None:
-    """Return the image of the step that one of the reasons names, or else the workload's own."""
+def _missing_image(item: WorkloadView, causes: Sequence[Cause]) -> str | None:
+    """Return the image of the step that one of the causes names, or else the workload's own."""
     from swarmlet.model.oci import short_name  # noqa: PLC0415 - rarely needed
 
-    entry = CATALOGUE[Code.IMAGE_NOT_FOUND]
-    named = {short_name(_values_in(reason, entry).get("image", "")) for reason in reasons}
+    named = {short_name(cause.fields.get("image", "")) for cause in causes}
     of_steps = (step.image for step in item.spec.before or () if step.image)
     return next((image for image in of_steps if short_name(image) in named), item.spec.image)
 
 
 def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
     """Warn of what nodes say of running replicas: a misplaced volume, a kept file, a failing check."""
-    for reason in {replica.reason for replica in item.assignments}:
-        if (
-            DATA_ELSEWHERE in reason
-            or FILE_KEPT in reason
-            or (item.running and reason.startswith(CHECK_FAILED))
-        ):
+    for reason, cause in {replica.reason: cause_of(replica) for replica in item.assignments}.items():
+        if cause.is_warning or (item.running and cause.kind == CauseKind.CHECK_FAILED):
             reporter.warn(f"{item.name}: {reason}")
 
 
@@ -236,9 +230,10 @@ def not_started(item: WorkloadView) -> SwarmletError | None:
     if item.state is not WorkloadState.FAILED:
         return None
     for replica in item.assignments:
-        entry = CATALOGUE.get(replica.reason.partition(":")[0])
+        code = cause_of(replica).code
+        entry = CATALOGUE.get(code)
         if replica.exit_code is None and entry is not None and issubclass(entry.kind, WorkError):
-            shell = in_a_shell(item.spec.command) if replica.reason.startswith(Code.COMMAND_NOT_FOUND) else ""
+            shell = in_a_shell(item.spec.command) if code == Code.COMMAND_NOT_FOUND else ""
             hint = shell or _next_of(entry, replica)
             return error(Code.NOT_STARTED, workload=item.name, reason=replica.reason, hint=hint)
     return None
@@ -246,16 +241,9 @@ def not_started(item: WorkloadView) -> SwarmletError | None:
 
 def _next_of(entry: CatalogueEntry, replica: AssignmentView) -> str:
     """Return the advice for the error in a replica's reason, with the values that the reason names."""
-    values = {**_values_in(replica.reason, entry), "node": replica.node}
+    values = {**cause_of(replica).fields, "node": replica.node}
     needed = set(re.findall(r"\{(\w+)\}", entry.next))
     return entry.next.format(**values) if needed <= set(values) else f"on {replica.node} run  swarmlet doctor"
-
-
-def _values_in(reason: str, entry: CatalogueEntry) -> dict[str, str]:
-    """Return the fields of the error that a replica's reason tells of; none if it is worded otherwise."""
-    pattern = re.sub(r"\\{(\w+)\\}", r"(?P<\1>.+?)", re.escape(entry.what))
-    found = re.match(rf"SWL-\d+: {pattern}(; |\Z)", reason)
-    return found.groupdict() if found else {}
 
 
 def late(seconds: float | None, item: WorkloadView) -> SwarmletError:

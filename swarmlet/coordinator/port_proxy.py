@@ -25,7 +25,6 @@ from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.network_state import opens_ports
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -39,6 +38,7 @@ from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
+from swarmlet.model.notes import Note
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.workload import NO_PORTS, WorkloadSpec, own_ports

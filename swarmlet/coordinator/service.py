@@ -68,6 +68,7 @@ from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.nodes.secrets import Secrets
 from swarmlet.coordinator.nodes.singleton_hold import release_singletons
 from swarmlet.coordinator.notifications.outbox import Outbox
+from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.scheduling.load_sampler import LoadSampler
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
@@ -75,7 +76,6 @@ from swarmlet.coordinator.service_relay import ServiceRelay
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import local_names
 from swarmlet.coordinator.state.housekeeping import Housekeeping
-from swarmlet.coordinator.state.notes import Note, notes_of
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import queries
@@ -98,6 +98,7 @@ from swarmlet.link.network_messages import ConnectWant
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address, is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
+from swarmlet.model.notes import HasNotes, Note
 from swarmlet.model.views import ClusterView
 from swarmlet.system.port_holders import Use, mark
 
@@ -127,7 +128,7 @@ class CoordinatorConfig(NamedTuple):
     agents_dir: Path | None = None
     program: OwnProgram = UNCHANGING
     rank: RestoreFencing | None = None
-    notes: tuple[str, ...] = ()
+    notes: tuple[Note, ...] = ()
 
 
 class Ending(enum.Enum):
@@ -167,7 +168,7 @@ class Coordinator:
         self._listening = Listening()
         self._marks = contextlib.ExitStack()
         self._notes = list(config.notes)
-        self._api_notes: list[str] = []
+        self._api_notes: list[Note] = []
         self._outbox = Outbox()
         self._data_keys, self._keep_keys = keys.data, keys.files.keep_data_keys
         self._cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
@@ -262,6 +263,15 @@ class Coordinator:
             LoadSampler(cluster.loads, engine, clock).renew,
             fetch_image=partial(fetch_image, self._members),
         )
+        self._port_checks = PortChecks(
+            cluster,
+            self._members.network.state,
+            self._members.open_stream,
+            self._is_metered,
+            self._planning.replan,
+        )
+        carried.on_refused = self._port_checks.refused
+        state_writer.on_changed(self._port_checks.changed)
         self._recording = Recording(
             cluster, self._members.heartbeats, clock, config.directory / coordinator_paths.HISTORY
         )
@@ -293,24 +303,9 @@ class Coordinator:
         try:
             self._listen(await self._prepare())
             path, notes = sockets.prepare(self._config.directory)
-            self._notes += [*self._listening.notes, *notes]
+            self._notes += [*self._listening.start_notes, *notes]
             start = self._tasks.create_task
-            loops.append(start(release_singletons(self._hold, self._cluster, self._members, self._clock)))
-            loops += [start(self._planning.run()), start(self._planning.send_back())]
-            loops.append(start(self._leaf.keep(self._use_tls, self._use_authority)))
-            loops += [start(self._housekeeping.run()), start(self._hub.run()), start(self._sweep.run())]
-            loops += [start(self._collecting.run()), start(self._recording.run())]
-            lost_volumes = LostVolumes(self._cluster, self._members, self._hub.volume_event)
-            self._state_writer.on_changed(lost_volumes.changed)
-            loops.append(start(lost_volumes.run()))
-            loops.append(
-                start(
-                    ExpiredCertificates(self._members.connections_by_node, self._cluster, self._clock).run()
-                )
-            )
-            loops.append(start(self._clock.watch(self._on_jump)))
-            if self._config.announce:
-                loops.append(start(self._announcing.run()))
+            loops += map(start, self._own_loops())
             self._members.on_lent = self._planning.wake
             self._planning.wake()
             self._publishing.begin()
@@ -341,6 +336,21 @@ class Coordinator:
             await self._link.stop()
             await self._downloads.stop()
             self._enrollment.close()
+
+    def _own_loops(self) -> Iterator[Coroutine[Any, Any, None]]:
+        """Yield the loops of the parts, in the order of their start."""
+        cluster, members, clock = self._cluster, self._members, self._clock
+        lost_volumes = LostVolumes(cluster, members, self._hub.volume_event)
+        self._state_writer.on_changed(lost_volumes.changed)
+        yield release_singletons(self._hold, cluster, members, clock)
+        yield from (self._planning.run(), self._planning.send_back())
+        yield self._leaf.keep(self._use_tls, self._use_authority)
+        yield from (self._housekeeping.run(), self._hub.run(), self._sweep.run(), self._collecting.run())
+        yield from (self._recording.run(), self._port_checks.run(), lost_volumes.run())
+        yield ExpiredCertificates(members.connections_by_node, cluster, clock).run()
+        yield clock.watch(self._on_jump)
+        if self._config.announce:
+            yield self._announcing.run()
 
     def _operations(self, services: Services) -> Iterator[Coroutine[Any, Any, None]]:
         """Yield the loops that act by themselves."""
@@ -437,8 +447,8 @@ class Coordinator:
         listening = self._listening
         addresses = {"endpoints": ", ".join(listening.endpoints), "listeners": ", ".join(listening.bound)}
         logger.info("the coordinator is ready", extra=addresses)
-        for note in (*self._notes, *self._troubles()):
-            logger.warning(note)
+        for note in (*self._notes, *self._notes_of_parts()):
+            logger.warning("%s", note)
 
     # ---- values for the parts
 
@@ -457,6 +467,10 @@ class Coordinator:
             restore=self._restore or UNSET,
             low_data=peer.low_data if peer is not None and peer.low_data else UNSET,
         )
+
+    def _is_metered(self, node_uid: str) -> bool:
+        peer = self._members.connections_by_node().get(node_uid)
+        return peer is not None and bool(peer.low_data)
 
     def _announcement(self) -> Announcement:
         cluster, listening = self._cluster.cluster, self._listening
@@ -547,7 +561,7 @@ class Coordinator:
         tokens = await self._store.read(queries.ephemeral_tokens)
         down = await self._store.read(queries.down_ephemeral_nodes)
         of_groups = ephemeral_notes(tokens, down, self._clock.wall_ms())
-        return [*notes_of("start", self._notes), *self._notes_of_parts(), *of_groups]
+        return [*self._notes, *self._notes_of_parts(), *of_groups]
 
     def _troubles(self) -> tuple[str, ...]:
         return tuple(map(str, self._notes_of_parts()))
@@ -557,11 +571,12 @@ class Coordinator:
         group = self._group
         machine = "" if group is None else f"the coordinator {group.own_name()}: "
         notes = [] if (clock := self._clock.note) is None else [Note("clock", machine + clock)]
-        network = () if self._is_trial else (*self._listening.troubles, *self._api_notes)
-        notes += notes_of("part", (*network, *self._leaf.notes, *self._announcing.notes, *self._hub.notes))
-        notes += (*self._transfers.notes(), *self._node_updates.notes(), *self._publishing.notes())
-        notes += () if group is None else (Note("coordinators", text) for text in group.notes())
-        notes += self._outbox.notes()
+        notes += () if self._is_trial else (*self._listening.notes(), *self._api_notes)
+        parts: tuple[HasNotes | None, ...] = (
+            self._leaf, self._announcing, self._hub, self._transfers, self._node_updates, self._publishing,
+            group, self._outbox,
+        )  # fmt: skip
+        notes += (note for part in parts if part is not None for note in part.notes())
         if self._members.network.state.directory.proxies:
             notes += domains_of(self._services()).warnings()
         if self._store.short_of_room:

@@ -16,6 +16,7 @@ from swarmlet.coordinator.service import CoordinatorConfig, Ending
 from swarmlet.coordinator.store.reserve import RESERVE
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.model import coordinator_paths
+from swarmlet.model.notes import Note
 
 
 async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) -> None:
@@ -46,7 +47,8 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
 def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:
     """Return the configuration of a trial, which no node of the living cluster can find."""
     options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
-    note = "this is a trial of a backup: the cluster's nodes do not come here, and no port is published"
+    why = "the cluster's nodes do not come here, and no port is published"
+    note = Note("start:this is a trial of a backup", "this is a trial of a backup", why)
     return config._replace(options=options, announce=False, api=None, api_switch=None, notes=(note,))
 
 

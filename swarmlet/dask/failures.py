@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.dask.node_program import OUT_OF_MEMORY, UNREACHABLE
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Resources
@@ -58,7 +59,7 @@ def trouble_of(view: WorkloadView, ports: range) -> Trouble | None:
     subject, limit = f"{view.name} on {replica.node}", view.spec.resources.memory_mb
     if replica.exit_code == UNREACHABLE:
         return Trouble(f"{subject} cannot reach the coordinator's published ports", firewall_hint(ports))
-    if limit and (replica.exit_code == OUT_OF_MEMORY or "memory" in replica.reason):
+    if limit and (replica.exit_code == OUT_OF_MEMORY or cause_of(replica).kind == CauseKind.OUT_OF_MEMORY):
         hint = _MORE_MEMORY.format(megabytes=max(2 * limit, 500))
         return Trouble(f"{subject} ran out of memory at its limit of {limit} MB", hint)
     return Trouble(f"{subject} has ended: {replica.reason}", f"stratoswarm logs {view.name}")

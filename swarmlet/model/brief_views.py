@@ -4,7 +4,7 @@ Every row has a part of the fields of the whole row in ``views.py``, by the same
 rows can also read whole rows, which a coordinator without support for ``view`` sends.
 """
 
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -12,6 +12,9 @@ from msgspec import UNSET, UnsetType
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.responses import View
 from swarmlet.model.states import AssignmentState, TokenState, WorkloadState
+
+if TYPE_CHECKING:
+    from swarmlet.model.views import WorkloadView
 
 Row = TypeVar("Row")
 
@@ -132,11 +135,12 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     assignments: tuple[PlaceRow, ...]
     succeeded: int = 0
     down: bool = False
+    condition: str = ""
     #: Set while replicas may run another version than ``spec``.
     update: UpdateRow | UnsetType | None = UNSET
     links: tuple[Link, ...] = ()
 
 
-def shown_state(state: WorkloadState, *, down: bool) -> str:
+def shown_state(item: "WorkloadRow | WorkloadView") -> str:
     """Return the state of a workload for people."""
-    return "down" if down else state
+    return "down" if item.down else item.condition or item.state

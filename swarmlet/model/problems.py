@@ -4,6 +4,7 @@ import enum
 
 import msgspec
 
+from swarmlet.model.causes import NO_CAUSE, Cause
 from swarmlet.model.responses import View
 from swarmlet.model.views import NodeName
 
@@ -14,7 +15,7 @@ class ProblemKind(enum.StrEnum):
     WORK_DOWN = "work-down"  # a service has no replica that runs
     UPDATE_FAILED = "update-failed"
     NODES_DOWN = "nodes-down"
-    WORK_FAILED = "work-failed"  # a task has ended with a failure
+    WORK_FAILED = "work-failed"  # a task has failed, or a scheduled run has failed or is overdue
     BACKUP_MISSED = "backup-missed"  # a scheduled backup has failed, or is overdue
     WORK_UNREACHABLE = "work-unreachable"  # it runs, and a domain, port or Service does not lead to it
     WORK_WAITS = "work-waits"  # a replica has no node, or does not get ready
@@ -49,6 +50,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         workloads: The affected workloads.
         dismissed_by: The user who has put it away, if anybody has.
         dismissed_ms: The time of that.
+        cause: ``detail`` as data, for the problems of workloads.
     """
 
     problem_id: str
@@ -63,6 +65,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     workloads: tuple[AffectedWorkload, ...] = ()
     dismissed_by: str = ""
     dismissed_ms: int | None = None
+    cause: Cause = NO_CAUSE
 
 
 class ProblemList(View, frozen=True, kw_only=True):

@@ -9,7 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
+from swarmlet.model.causes import Cause
+from swarmlet.model.exits import Exits
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.rollout import Rollout, numbers_of
@@ -190,3 +193,5 @@ class AssignmentRecord(msgspec.Struct, frozen=True, gc=False):
     version: int = 1
     healthy_ms: int | None = None
     runs: tuple[Ran, ...] = ()  # the last runs of its schedule
+    cause: Cause | UnsetType = UNSET  # read it with ``cause_of``
+    exits: Exits | None = None

@@ -12,6 +12,9 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
+
+from swarmlet.model.causes import Cause
 
 
 class Phase(enum.StrEnum):
@@ -79,6 +82,8 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         deployed_ms: The time of the deployment with which the newest version goes back if a part of it fails;
             0 for a version that stands alone.
         image_check: Whether new copies have to pass the health check of their image.
+        port_check: Whether new copies have to listen on one of their ports.
+        cause: The cause of the failure in ``reason``.
     """
 
     revision: int = 0
@@ -108,6 +113,8 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     through: bool = False
     deployed_ms: int = 0
     image_check: bool = False
+    port_check: bool = False
+    cause: Cause | UnsetType = UNSET
 
     @property
     def active(self) -> bool:
@@ -124,9 +131,9 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     """The progress of an update to ``version``.
 
     ``updated`` counts the replicas that have the version and run. ``good`` is the version that a failure
-    reverts to, ``failed`` the version that failed last, and ``reason`` the cause. While the version waits for
-    its window the update is paused: ``opens_ms`` is the end of the wait, and ``reason`` describes it.
-    ``obstacle`` is what keeps an update from going on, and ``why`` describes that.
+    reverts to, ``failed`` the version that failed last, and ``reason`` and ``cause`` say why. While the
+    version waits for its window the update is paused: ``opens_ms`` is the end of the wait, and ``reason``
+    describes it. ``obstacle`` is what keeps an update from going on, and ``why`` describes that.
     """
 
     phase: Phase
@@ -140,6 +147,7 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     opens_ms: int | None = None
     obstacle: Obstacle | None = None
     why: str = ""
+    cause: Cause | UnsetType = UNSET
 
 
 def format_numbers(numbers: Iterable[int]) -> str:
@@ -216,6 +224,7 @@ def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollou
         since_ms=now_ms,
         failed=None,
         reason="",
+        cause=UNSET,
         kept=(),
         stuck="",
         next=None,

@@ -583,12 +583,6 @@ class Condition(enum.StrEnum):
     SUCCEEDED = "succeeded"
 
 
-#: The beginning of the reason of a running replica whose health check has not passed yet, or fails.
-CHECK_PENDING: Final = "health check "
-#: The same once the check has used up its retries.
-CHECK_FAILED: Final = "health check failed"
-
-
 class ImageHealth(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The times of an image's own health check, as in :class:`HealthCheck`; 0 leaves one to the image."""
 

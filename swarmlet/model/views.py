@@ -17,6 +17,8 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.brief_views import Link, MeshNodeView
+from swarmlet.model.causes import Cause
+from swarmlet.model.exits import Exits
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.responses import View
@@ -302,7 +304,7 @@ class AssignmentView(msgspec.Struct, frozen=True, gc=False):
     """One replica on one node, newest epoch first within a replica; ``node_state`` is the state of the node.
 
     ``healthy`` is the result of the health check; ``None`` without a check. ``runs`` are the last runs of the
-    schedule, the newest last.
+    schedule, the newest last. ``cause`` is ``reason`` as data, and ``exits`` its latest series of exits.
     """
 
     assignment_id: str
@@ -320,6 +322,8 @@ class AssignmentView(msgspec.Struct, frozen=True, gc=False):
     version: int = 1
     healthy: bool | None = None
     runs: tuple[Ran, ...] = ()
+    cause: Cause | UnsetType = UNSET
+    exits: Exits | None = None
 
 
 class ReachView(msgspec.Struct, frozen=True, gc=False):
@@ -420,6 +424,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     an administrator who asks for this workload. ``update`` is set from the second version on. ``leaving`` are
     replicas that end once a copy on another node is healthy; ``stuck`` says why the last move failed.
     ``down`` is true while all replicas are on nodes that are down; ``state`` then is what they reported last.
+    ``condition`` is ``restarting``, ``unhealthy``, ``unreachable`` or ``failing`` while that is so.
+    ``listens`` says whether a replica accepts connections on a published port; ``None`` if nobody has tried.
     """
 
     workload_id: str
@@ -450,6 +456,9 @@ class WorkloadView(View, frozen=True, kw_only=True):
     network: NetworkView | UnsetType = UNSET  # lists lack it
     down: bool = False
     links: tuple[Link, ...] = ()  # its domains and published ports that are served
+    cause: Cause | UnsetType = UNSET  # ``reason`` as data
+    condition: str = ""
+    listens: bool | None = None
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -14,8 +14,6 @@ from swarmlet.model.workload import WorkloadSpec
 #: Most letters of a volume's name.
 _MOST_LETTERS: Final = 63
 
-#: The beginning of a node's warning that a container's volume is not where its image keeps data.
-DATA_ELSEWHERE = "its image keeps data in"
 #: Words of a node's warning that a file of a container does not have the content that was deployed last.
 FILE_KEPT: Final = "does not get the content that was deployed last"
 #: The name of the file in a volume that holds one file.

@@ -12,6 +12,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from swarmlet.model.causes import Cause
 from swarmlet.model.devices import ASKED
 from swarmlet.model.names import LABEL_KEY
 from swarmlet.model.network_spec import MOST_DOMAINS, Domain, PodNetwork, Proxy
@@ -462,6 +463,13 @@ def published_targets(spec: WorkloadSpec) -> tuple[Port, ...]:
     return tuple(dict.fromkeys(targets))
 
 
+def served_ports(spec: WorkloadSpec) -> tuple[int | None, ...]:
+    """Return the TCP ports to which published ports and domains lead; ``None`` is that of a process."""
+    ports = [port.port for port in spec.ports if (port.publish or port.host) and not port.is_udp]
+    ports += (domain.port or spec.port for domain in spec.domains or ())
+    return tuple(dict.fromkeys(filter(None, ports))) if spec.kind.has_own_network else (None,) * bool(ports)
+
+
 def content_of(spec: WorkloadSpec) -> frozenset[str]:
     """Return the digests of all files that the cluster sends to the nodes of a workload."""
     packages = (file.digest for bundle in spec.packages for file in bundle.files)
@@ -556,7 +564,7 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     ``sequence`` grows with each observation of the (assignment_id, epoch), so that duplicates and reordered
     reports change nothing (N2). ``since_ms`` is cluster time in Unix milliseconds. ``healthy_ms`` is the time
     since which the health check succeeds; ``None`` while it fails, and without a check. ``runs`` are the runs
-    of its schedule that the cluster may not have received.
+    of its schedule that the cluster may not have received. ``cause`` is that of ``reason``.
     """
 
     assignment_id: str
@@ -569,6 +577,7 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     restarts: int = 0
     healthy_ms: int | None = None
     runs: tuple[Ran, ...] = ()
+    cause: Cause | UnsetType = UNSET
 
 
 #: Order of the states that an assignment moves through; every terminal state is last.

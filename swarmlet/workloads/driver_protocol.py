@@ -152,6 +152,11 @@ class Run(Protocol):
         ...
 
     @property
+    def is_warning(self) -> bool:
+        """Whether the note warns of a risk to the replica's data."""
+        ...
+
+    @property
     def port(self) -> int | None:
         """The port that the program was told to listen on, if any."""
         ...

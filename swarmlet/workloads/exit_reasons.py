@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from swarmlet.errors import SwarmletError
+from swarmlet.model.causes import Cause, CauseKind, of_error
+
 #: Names of the signals that end programs (signal(7)).
 _SIGNALS = {
     1: "SIGHUP",
@@ -28,12 +31,20 @@ _SIGNALS = {
 _MEANINGS: dict[int | None, str] = {126: " (the command cannot be run)", 127: " (command not found)"}
 
 
+class Hint(NamedTuple):
+    """An explanation of a failure; ``quoted`` is the part of it that the program printed."""
+
+    text: str = ""
+    quoted: str = ""
+
+
 class Exit(NamedTuple):
     """The end of one run: a code or a signal, never both.
 
     ``out_of_memory`` is ``None`` when it is unknown. ``unstarted`` says why the program never ran, where only
     a process that was started in its place can report that. ``hint`` may explain a failure. ``unseen`` says
-    that it ended while the agent was not connected to the container's engine.
+    that it ended while the agent was not connected to the container's engine. ``cause`` is set where the
+    other fields do not tell it.
     """
 
     code: int | None = None
@@ -41,8 +52,13 @@ class Exit(NamedTuple):
     out_of_memory: bool | None = None
     detail: str = ""
     unstarted: str = ""
-    hint: str = ""
+    hint: Hint = Hint()
     unseen: bool = False
+    cause: Cause | None = None
+
+    def never_ran(self, failure: SwarmletError) -> Exit:
+        """Return this exit as that of a program that could not start."""
+        return self._replace(unstarted=str(failure), cause=of_error(failure))
 
     @property
     def success(self) -> bool:
@@ -64,6 +80,15 @@ def shell_code(outcome: Exit) -> int:
     return outcome.code if outcome.code is not None else 255
 
 
+def cause_of_exit(outcome: Exit) -> Cause:
+    """Return why the run ended, as data."""
+    if outcome.cause is not None:
+        return outcome.cause
+    if outcome.out_of_memory and not outcome.success:
+        return Cause(CauseKind.OUT_OF_MEMORY)
+    return Cause(CauseKind.INTERRUPTED if outcome.unseen else CauseKind.EXITED)
+
+
 def describe(outcome: Exit) -> str:
     """Return why the run ended, as a sentence without a period."""
     if outcome.detail:
@@ -82,7 +107,7 @@ def _how(outcome: Exit) -> str:
             return "killed by signal 9 (out of memory?)"
         name = _SIGNALS.get(outcome.signal)
         return f"killed by signal {outcome.signal}" + (f" ({name})" if name else "")
-    why = f"; {outcome.hint}" if outcome.hint and outcome.code else _MEANINGS.get(outcome.code, "")
+    why = f"; {outcome.hint.text}" if outcome.hint.text and outcome.code else _MEANINGS.get(outcome.code, "")
     return f"exit code {outcome.code}{why}"
 
 

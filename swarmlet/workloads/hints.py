@@ -12,6 +12,7 @@ from pathlib import Path
 from swarmlet.model.text import printable
 from swarmlet.system.path_access import closed
 from swarmlet.workloads import programs
+from swarmlet.workloads.exit_reasons import Hint
 
 #: Characters shown of a path.
 _SHOWN = 200
@@ -124,11 +125,12 @@ def why_misread(command: Sequence[str], path: str) -> str:
     return ""
 
 
-def what_lacks(output: bytes, system: str = "this node") -> str:
+def what_lacks(output: bytes, system: str = "this node") -> Hint:
     """Return the library or interpreter that a failed program lacked in ``system``, by its last output."""
     text = output.decode("utf-8", "replace")
     found = ((re.search(pattern, text), meaning) for pattern, meaning in _LACKS)
-    return next((meaning.format(_show(match[1]), system) for match, meaning in found if match), "")
+    quoted = ((_show(match[1]), meaning) for match, meaning in found if match)
+    return next((Hint(meaning.format(name, system), name) for name, meaning in quoted), Hint())
 
 
 def _of_windows(file: str) -> str:

@@ -29,17 +29,20 @@ from swarmlet.link.stream_targets import (
     TransferTarget,
     VolumesTarget,
 )
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, of_error
 from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import beginning_of
-from swarmlet.model.spec import CHECK_PENDING, File, HealthCheck
-from swarmlet.model.steps import spec_of_step, steps_of
+from swarmlet.model.spec import File, HealthCheck
+from swarmlet.model.steps import all_env, spec_of_step, steps_of
+from swarmlet.model.text import HIDDEN
 from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself, stays_failed
 from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetError, Run, Settings
 from swarmlet.workloads.drivers import Drivers
-from swarmlet.workloads.exit_reasons import Exit, describe
+from swarmlet.workloads.exit_reasons import Exit, Hint, describe
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.lifecycle.restarts import restarts_after
+from swarmlet.workloads.lifecycle.transitions import INTERRUPTED
 from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica_logs import ReplicaLogs
 from swarmlet.workloads.resources.secrets import LOST
@@ -307,7 +310,7 @@ class Runner:
             self._failed(key, attempt, failure)
             return
         activity.run, activity.is_ending = run, False
-        self._feed(key, ev.Started(attempt, _first_note(run)))
+        self._feed(key, ev.Started(attempt, *_note_of(run, is_checked=False)))
         self._ask(key, activity, job.assignment.spec.health, attempt)
         await self._until_exit(replica, activity, run, attempt)
 
@@ -317,7 +320,7 @@ class Runner:
         try:
             run = await self._drivers[assignment.spec.kind].adopt(job, buffer)
         except Exception as failure:  # noqa: BLE001 - as above
-            self._feed(key, ev.AdoptFailed(attempt, _sentence(failure)))
+            self._feed(key, ev.AdoptFailed(attempt, str(_known(failure))))
             return
         if run is None:
             self._feed(key, ev.NotFound(attempt))
@@ -326,12 +329,12 @@ class Runner:
             await run.resume()  # the earlier agent may have ended during a backup
         activity.run = run
         if run.ended.done():  # after a boot: others must not see it run, not even for a moment
-            outcome = await run.wait()
+            outcome = await self._outcome(activity, run)
             await self._keep_outputs(replica, activity, run)
             self._feed(key, ev.Adopted(attempt, run.note))
             self._exited(key, activity, outcome, attempt)
             return
-        self._feed(key, ev.Adopted(attempt, run.note if replica.healthy_ms else _first_note(run)))
+        self._feed(key, ev.Adopted(attempt, *_note_of(run, is_checked=bool(replica.healthy_ms))))
         self._ask(key, activity, job.assignment.spec.health, attempt, well=replica.healthy_ms is not None)
         await self._until_exit(replica, activity, run, attempt)
 
@@ -343,12 +346,31 @@ class Runner:
         if activity.spec.secrets:
             watches.append(self._spawn(self._watch_secrets(replica, attempt)))
         try:
-            outcome = await run.wait()
+            outcome = await self._outcome(activity, run)
         finally:
             for watch in watches:
                 watch.cancel()
         await self._keep_outputs(replica, activity, run)
         self._exited(replica.key, activity, outcome, attempt)
+
+    async def _outcome(self, activity: _Activity, run: Run) -> Exit:
+        """Return how a run ended, without the secrets that its program may have printed."""
+        outcome = await run.wait()
+        text, quoted = outcome.hint
+        if not quoted:
+            return outcome
+        return outcome._replace(hint=Hint(text.replace(quoted, await self._redacted(activity, quoted))))
+
+    async def _redacted(self, activity: _Activity, printed: str) -> str:
+        """Return what a replica has printed, without its secrets and the values of its variables."""
+        from swarmlet.workloads.redaction import redacted  # noqa: PLC0415 - only after a failure
+
+        provider = self._drivers.secrets if activity.spec.secrets else None
+        try:
+            secrets = await provider.values(self.job(activity.assignment)) if provider else []
+        except (SwarmletError, NotYetError, OSError):
+            return HIDDEN
+        return await asyncio.to_thread(redacted, printed, secrets, all_env(activity.spec).values())
 
     async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run) -> None:
         """Keep the outputs of an ended program before its end is reported; its log names missing ones."""
@@ -362,7 +384,7 @@ class Runner:
         try:
             faults = await self._drivers.results().keep(replica.assignment, run)
         except Exception as failure:  # noqa: BLE001 - the replica must not hang after any failure
-            faults = {"/": _sentence(failure)}
+            faults = {"/": str(_known(failure))}
         for place, why in list(faults.items())[:_MOST_REMARKS]:
             self._logs.open(replica.key.assignment_id).note(missing_remark(place, why))
 
@@ -381,7 +403,7 @@ class Runner:
             return
         why = await devices.until_replaced(replica.key.assignment_id, spec)
         if restarts_after(spec, success=False, failed=replica.failed):
-            self._feed(replica.key, ev.GivenUp(attempt, why))
+            self._feed(replica.key, ev.GivenUp(attempt, why, INTERRUPTED))
             return
         activity.remark = f"{why}, and this run keeps the old file; {_way_to_device(spec)}"
         self._feed(replica.key, ev.Remarked(attempt, activity.remark))
@@ -396,7 +418,7 @@ class Runner:
         ):
             self._logs.open(key.assignment_id).note(LOST)
         else:
-            self._feed(key, ev.GivenUp(attempt, LOST))
+            self._feed(key, ev.GivenUp(attempt, LOST, INTERRUPTED))
 
     def _watch_memory(self, started: _Activity) -> None:
         """Watch the memory of all replicas if the one that started has a limit."""
@@ -426,17 +448,22 @@ class Runner:
         """Run the health check of a replica until the replica ends or is asked to end."""
         if activity.run is None or (check := check or activity.run.image_check) is None:
             return
-        from swarmlet.workloads.health.checker import watch  # noqa: PLC0415 - only for replicas with a health check
+        from swarmlet.workloads.health import checker, rules  # noqa: PLC0415 - only with a health check
 
-        note = activity.run.note
+        note, cause = _note_of(activity.run, is_checked=True)
+
+        async def fails(event: type[ev.Unhealthy | ev.GivenUp], reason: str, output: str) -> None:
+            output = output and await self._redacted(activity, output)
+            self._feed(key, event(attempt, *rules.with_output(reason, output)))
+
         activity.check = self._spawn(
-            watch(
+            checker.watch(
                 activity.run,
                 check,
                 well=well,
-                is_well=lambda: self._feed(key, ev.Healthy(attempt, activity.remark or note)),
-                unwell=lambda reason: self._feed(key, ev.Unhealthy(attempt, reason)),
-                given_up=lambda reason: self._feed(key, ev.GivenUp(attempt, reason)),
+                is_well=lambda: self._feed(key, ev.Healthy(attempt, activity.remark or note, cause)),
+                unwell=partial(fails, ev.Unhealthy),
+                given_up=partial(fails, ev.GivenUp),
             )
         )
 
@@ -454,10 +481,9 @@ class Runner:
         failure = failure.why if isinstance(failure, NotYetError) else failure
         if isinstance(failure, OSError):  # the system refused something, which another node's may not
             failure = error(Code.SPAWN_FAILED, node=self._node.name, detail=str(failure))
-        code = failure.code if isinstance(failure, SwarmletError) else ""
-        waits = is_not_yet or code in WAITING or code == _DISK_FULL
-        failed = ev.Failed(attempt, _sentence(failure), passing=code in PASSING, waits=waits)
-        self._feed(key, failed)
+        known = _known(failure)
+        waits = is_not_yet or known.code in WAITING or known.code == _DISK_FULL
+        self._feed(key, ev.Failed(attempt, str(known), known.code in PASSING, waits, of_error(known)))
 
     # ---- helpers
 
@@ -486,10 +512,14 @@ class Runner:
         self._logs.end(assignment.assignment_id)
 
 
-def _first_note(run: Run) -> str:
-    """Return the reason of a run that has just begun; by it others learn that its image has a check."""
-    pending = f"{CHECK_PENDING}of its image has not passed yet" if run.image_check else ""
-    return "; ".join(filter(None, (pending, run.note)))
+def _note_of(run: Run, *, is_checked: bool) -> tuple[str, Cause]:
+    """Return the reason and the cause of a run; by them others learn that its image has a check to pass."""
+    cause = Cause(is_warning=True) if run.is_warning else NO_CAUSE
+    if is_checked or not run.image_check:
+        return run.note, cause
+    # Older coordinators look for the first two words.
+    reason = "; ".join(filter(None, ("health check of its image has not passed yet", run.note)))
+    return reason, replace(cause, kind=CauseKind.CHECK_PENDING)
 
 
 def _way_to_device(spec: WorkloadSpec) -> str:
@@ -527,8 +557,8 @@ def _stop_health_check(activity: _Activity) -> None:
     activity.check = None
 
 
-def _sentence(failure: Exception) -> str:
+def _known(failure: Exception) -> SwarmletError:
     if isinstance(failure, SwarmletError):
-        return str(failure)
+        return failure
     logger.error("a workload could not be handled", exc_info=failure)
-    return str(error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}"))
+    return error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}")

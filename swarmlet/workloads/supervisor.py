@@ -22,6 +22,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.log_lines import Range
 from swarmlet.model.workload import Assignment, Kind, Observation, longest_stop_s, own_ports
 from swarmlet.system.capabilities import lack_of
@@ -53,6 +54,8 @@ if TYPE_CHECKING:
 __all__ = ["Settings", "Supervisor"]
 
 logger = logging.getLogger(__name__)
+
+_OVER_LIMIT = Cause(CauseKind.OVER_LIMIT)
 
 #: Most seconds that :meth:`Supervisor.close` waits for processes to end by themselves.
 CLOSE_GRACE_S = 8.0
@@ -289,7 +292,7 @@ class Supervisor:
         for replica in self._replicas.values():
             if replica.phase is Phase.ADOPTING:
                 self._runner.end_pause(replica, ev.Timer.ADOPT)
-            elif replica.phase is Phase.BACKING_OFF and replica.obstacle.startswith(NO_ENGINE):
+            elif replica.phase is Phase.BACKING_OFF and replica.obstacle_cause.code == NO_ENGINE:
                 self._runner.end_pause(replica, ev.Timer.RESTART)
 
     async def stop_all(self, reason: str) -> None:
@@ -359,7 +362,7 @@ class Supervisor:
             self._group = group
             group.create_task(lasting(self._committer.run))
             group.create_task(lasting(self.contents.run))
-            end = lambda key, why: self._feed(key, ev.StopAsked(why, failed=True))  # noqa: E731
+            end = lambda key, why: self._feed(key, ev.StopAsked(why, failed=True, cause=_OVER_LIMIT))  # noqa: E731
             arguments = (self._running, self._news.until, end, self.contents, self.volumes)
             storage = StorageWatch(
                 self._work, self._settings.limits, *arguments, layers=lambda: self._drivers.layers
@@ -403,7 +406,9 @@ class Supervisor:
             return
         self._replicas.put(after)
         if isinstance(event, ev.Failed):
-            self._start_faults.failed(after.assignment.spec.kind, event.reason, self._clock.boot())
+            self._start_faults.failed(
+                after.assignment.spec.kind, event.cause.code, event.reason, self._clock.boot()
+            )
         elif isinstance(event, ev.Started):
             self._start_faults.started(after.assignment.spec.kind)
         if actions:
@@ -531,9 +536,9 @@ class Supervisor:
         held = {key: item for key, item in replicas if item.phase is not Phase.ENDED or key in removing}
         for key in list(self._replicas.waiting):
             limits = self._settings.limits
-            reason = order.why_waiting(held[key])
+            hold = order.why_waiting(held[key])
             gate = rc.gate(held[key], held, limits, confirmed=confirmed, removing=removing)
-            self._feed(key, ev.Hold(reason) if reason and isinstance(gate, ev.Begin) else gate)
+            self._feed(key, hold if hold and isinstance(gate, ev.Begin) else gate)
             held[key] = self._replicas.get(key, held[key])
 
     # ---- state

@@ -22,7 +22,7 @@ class FakeRun:
         self.port: int | None = None
         self.stubborn = stubborn
         self.paused_until = 0.0
-        self.image_check = None
+        self.image_check, self.is_warning = None, False
         self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
 
     async def wait(self) -> Exit:

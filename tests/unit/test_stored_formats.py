@@ -48,6 +48,7 @@ from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
 from swarmlet.workloads.persistence.volume_notes import About, Notes
 from swarmlet.workloads.resources.single_files import Note, read_note
+from tests import trees
 
 RELEASED = Path(__file__).parents[1] / "released"
 SAMPLE = RELEASED / "store-3.tar.gz"
@@ -56,7 +57,7 @@ SAMPLE = RELEASED / "store-3.tar.gz"
 @pytest.fixture
 def sample(tmp_path: Path) -> Path:
     with tarfile.open(SAMPLE) as archive:
-        archive.extractall(tmp_path, filter="data")
+        trees.unpack(archive, tmp_path)
     return tmp_path
 
 
@@ -83,7 +84,7 @@ def restored(sample: str, place: Path, query: Callable = queries.snapshot):
             return await store.read(query)
 
     with tarfile.open(RELEASED / f"{sample}.tar.gz") as archive:
-        archive.extractall(place, filter="data")
+        trees.unpack(archive, place)
     restore_backup(str(place / "backup.tar"), place / "cluster", lambda: b"a made-up sample")
     return asyncio.run(look())
 
@@ -168,7 +169,7 @@ def from_the_log(sample: str, place: Path) -> tuple[Snapshot, CoordinatorRecord,
             )
 
     with tarfile.open(RELEASED / f"{sample}.tar.gz") as archive:
-        archive.extractall(place, filter="data")
+        trees.unpack(archive, place)
     return asyncio.run(look())
 
 
@@ -259,7 +260,7 @@ def test_a_database_of_format_17_has_an_ephemeral_node_whose_identity_keeps_its_
 
 def test_a_node_that_votes_goes_on_from_what_it_kept(tmp_path: Path) -> None:
     with tarfile.open(RELEASED / "votes-1.tar.gz") as archive:
-        archive.extractall(tmp_path / VOTES, filter="data")
+        trees.unpack(archive, tmp_path / VOTES)
     log = Log(str(tmp_path), 4905918799147000)
     log.open()
     assert log.member is not None
@@ -286,7 +287,7 @@ def test_a_nodes_identity_and_the_journal_in_its_reserve_are_read(sample: Path) 
 
 def test_an_encrypted_journal_opens_with_the_key_beside_it(tmp_path: Path) -> None:
     with tarfile.open(RELEASED / "journal-2.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        trees.unpack(archive, tmp_path)
     state, trouble = Journal(str(tmp_path / "journal"), Sealed(tmp_path / "secrets", lambda: None).key).load()
     assert trouble is None
     assert [one.assignment.spec.env for one in state.replicas] == [{"COLOUR": "sample-green"}]

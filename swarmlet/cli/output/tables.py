@@ -131,11 +131,11 @@ def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide:
     rows = [
         [
             item.name,
-            shown_state(item.state, down=item.down),
+            shown_state(item),
             f"{item.running + item.succeeded}/{item.wanted}",
             _some([*_places(item)], None if wide else _NODES) or "-",
             age(now_ms - item.since_ms),
-            item.reason or "-",
+            "; ".join(filter(None, (_restarts(item), item.reason))) or "-",
         ]
         for item in items
     ]
@@ -144,6 +144,12 @@ def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide:
         for row, item in zip(rows, items, strict=True):
             row += [item.workload_id, item.spec.image or " ".join(item.spec.command)]
     return headers, rows
+
+
+def _restarts(item: WorkloadRow | WorkloadView) -> str:
+    """Return how often the current replicas have restarted; a schedule counts each run as a restart."""
+    count = sum(replica.restarts for replica in item.assignments if replica.state not in TERMINAL)
+    return f"{count} restart{'s' * (count > 1)}" if count and item.spec.mode != "cron" else ""
 
 
 def _some(names: Sequence[str], most: int | None) -> str:

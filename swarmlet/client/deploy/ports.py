@@ -20,6 +20,7 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved_ports import closed_ports, on_nodes, reached_at
 from swarmlet.model.views import DomainState, DomainView, WorkloadView
+from swarmlet.model.workload import ends_by_itself, served_ports
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
 _LISTEN_S = 3.0
@@ -64,12 +65,21 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
         )
     # A coordinator of 83b5fb21 does not name the addresses.
     if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
-        reporter.say(f"{item.name} can be reached at {addresses}{'' if item.running else ' once it runs'}")
+        reporter.say(f"{item.name} {about_addresses(item, addresses)}")
     if is_new and item.network and item.network.node_ports:
         reporter.say(f"{item.name} is open on its nodes too: {on_nodes(item.network)}")
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None
+
+
+def about_addresses(item: WorkloadView, addresses: str) -> str:
+    """Return where a workload is published; it "can be reached" only if the coordinator has reached it."""
+    if item.listens:
+        return f"can be reached at {addresses}"
+    if item.listens is None:
+        return f"is published at {addresses}"
+    return f"is published at {addresses}, but does not listen there yet"
 
 
 def about_domain(domain: DomainView) -> str:
@@ -92,11 +102,14 @@ def _certified(api: Api, item: WorkloadView) -> WorkloadView:
 
 
 def _opened(api: Api, workload_id: str) -> WorkloadView:
-    """Return a workload once its published ports are open, or after a moment: an agent may give one up."""
+    """Return a workload once its published ports are open and were tried, or after a moment."""
     until = time.monotonic() + _OPEN_S
     while True:
         item = api.workloads.get(workload_id)
-        if not item.unserved or time.monotonic() >= until:
+        is_tried = (
+            item.listens or not item.running or ends_by_itself(item.spec) or not served_ports(item.spec)
+        )
+        if (is_tried and not item.unserved) or time.monotonic() >= until:
             return item
         time.sleep(_PAUSE_S)
 

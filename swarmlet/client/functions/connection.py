@@ -16,6 +16,7 @@ from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.functions.worker.wire import Kind
 from swarmlet.client.transport import Joined
+from swarmlet.model.causes import Why
 
 #: Seconds without a sign of life after which a worker is lost.
 _SILENCE_S: Final = 30.0
@@ -28,6 +29,10 @@ _MOST_PENDING: Final = 100
 
 class DiedError(ConnectionError):
     """The process that called the function has ended; its worker goes on."""
+
+    def __init__(self, why: Why) -> None:
+        super().__init__(why.reason)
+        self.why = why
 
 
 class _Socket(io.RawIOBase):

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from swarmlet.client.functions.worker import wire
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.causes import Cause, CauseKind, Why
 
 #: A frame of a traceback that no line of source follows.
 _BARE_FRAME: Final = re.compile(r'^  File "(.+)", line (\d{1,9}), in .+\n(?!    )', re.MULTILINE)
@@ -92,17 +93,17 @@ def _with_source(frame: re.Match[str]) -> str:
     return f"{frame[0]}    {line}\n" if line else frame[0]
 
 
-def death_of(exit_code: int) -> str:
-    """Return in words how the process of a function has ended; the code is negative for a signal."""
+def death_of(exit_code: int) -> Why:
+    """Return how the process of a function has ended; the code is negative for a signal."""
     if exit_code == _KILLED:
-        return "its process was killed, most likely out of memory"
+        return Why("its process was killed, most likely out of memory", Cause(CauseKind.OUT_OF_MEMORY))
     if exit_code >= 0:
-        return f"its process ended with exit code {exit_code}"
+        return Why(f"its process ended with exit code {exit_code}")
     names = {int(one): one.name for one in signal.Signals}
-    return f"its process was killed by {names.get(-exit_code, f'signal {-exit_code}')}"
+    return Why(f"its process was killed by {names.get(-exit_code, f'signal {-exit_code}')}")
 
 
-def lost(subject: str, times: int, node: str, detail: str) -> SwarmletError:
+def lost(subject: str, times: int, node: str, why: Why) -> SwarmletError:
     """Return the error of a call whose workers died or went away."""
     hint = "try that call on this machine; if the node was at fault, allow more  retries="
     return error(
@@ -110,6 +111,6 @@ def lost(subject: str, times: int, node: str, detail: str) -> SwarmletError:
         subject=subject,
         times="once" if times == 1 else f"{times} times",
         node=node,
-        detail=detail,
-        hint=MORE_MEMORY if "memory" in detail else hint,
+        detail=why.reason,
+        hint=MORE_MEMORY if why.cause.kind == CauseKind.OUT_OF_MEMORY else hint,
     )

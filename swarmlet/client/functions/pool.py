@@ -25,6 +25,7 @@ from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.log_reporter import logger
 from swarmlet.errors import SwarmletError
+from swarmlet.model.causes import Why, cause_of
 from swarmlet.model.requests import ScaleRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, WaitsFor
@@ -268,7 +269,7 @@ class Pool:
                 self._changed.notify_all()
             self._workload.look_soon()
             is_hopeless = not is_initialized and deaths + 1 >= _INITIALIZER_TRIES
-            why = self._why(loss, replica) if failed or is_hopeless else ""
+            why = self._why(loss, replica) if failed or is_hopeless else Why()
             for call in failed:
                 call.finish(Outcome(failure=outcomes.lost(call.subject, call.losses, replica.node, why)))
             if is_hopeless:
@@ -305,15 +306,17 @@ class Pool:
             if call is not None:
                 call.finish(outcomes.decode(kind, body, call.subject, worker.node, is_json=is_json))
 
-    def _why(self, loss: OSError, replica: AssignmentView) -> str:
+    def _why(self, loss: OSError, replica: AssignmentView) -> Why:
         """Return why a worker is lost: in its own words, else in those of its node."""
+        if isinstance(loss, DiedError):
+            return loss.why
         until = time.monotonic() + _REASON_S
-        while not isinstance(loss, DiedError) and not self.is_closed and time.monotonic() < until:
+        while not self.is_closed and time.monotonic() < until:
             assignments = self._workload.view.assignments
             now = next((one for one in assignments if one.assignment_id == replica.assignment_id), replica)
             if now.node_state is not None and now.node_state is not replica.node_state:
-                return f"the node is {now.node_state.in_words}"
+                return Why(f"the node is {now.node_state.in_words}")
             if now.reason and (now.state, now.restarts) != (replica.state, replica.restarts):
-                return now.reason
+                return Why(now.reason, cause_of(now))
             time.sleep(_LOOK_S / 2)
-        return "it has not answered for long" if isinstance(loss, TimeoutError) else str(loss)
+        return Why("it has not answered for long" if isinstance(loss, TimeoutError) else str(loss))

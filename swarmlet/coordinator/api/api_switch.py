@@ -11,6 +11,7 @@ from swarmlet.coordinator.api.https_setup import ApiPort, ApiWish
 from swarmlet.coordinator.host import api_address
 from swarmlet.errors import SwarmletError
 from swarmlet.model.address import Address
+from swarmlet.model.notes import Note
 
 
 class ApiSwitch(NamedTuple):
@@ -31,7 +32,7 @@ class ApiSwitch(NamedTuple):
         address = None if self.is_set else api_address.remembered(self.directory)
         return address and self.options_at(address)
 
-    async def begin(self, port: ApiPort, configured: ApiWish | None) -> list[str]:
+    async def begin(self, port: ApiPort, configured: ApiWish | None) -> list[Note]:
         """Open the port at a start; return a note if the remembered one cannot be opened.
 
         Raises:
@@ -43,7 +44,8 @@ class ApiSwitch(NamedTuple):
             if configured is not None:
                 raise
             await port.open(None)
-            return [f"other machines are not answered: {failure.what};  stratoswarm cluster api on"]
+            key, step = "part:other machines are not answered", " stratoswarm cluster api on"
+            return [Note(key, "other machines are not answered", failure.what, step)]
         return []
 
     async def turn(self, port: ApiPort, configured: ApiWish | None, address: Address | None) -> str:

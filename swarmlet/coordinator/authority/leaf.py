@@ -15,6 +15,7 @@ from swarmlet.coordinator.authority.ca import EARLY_MS, LEAF_MS, Authority, Role
 from swarmlet.coordinator.authority.files import AuthorityFiles
 from swarmlet.coordinator.host.timekeeper import Timekeeper
 from swarmlet.errors import SwarmletError, UnreachableError
+from swarmlet.model.notes import Note
 
 #: Seconds between two checks of the clock: it may have been set, or the machine may have slept.
 LOOK_S = 30.0
@@ -25,6 +26,13 @@ logger = logging.getLogger("swarmlet.coordinator.leaf")
 def should_renew(now_ms: int, signed_ms: int) -> bool:
     """Return whether a leaf is half a day old, or from the future because the clock went back."""
     return not signed_ms - EARLY_MS <= now_ms < signed_ms + LEAF_MS // 2
+
+
+_NO_ROOT_KEY = Note(
+    "part:a new intermediate certificate needs the root key",
+    "a new intermediate certificate needs the root key",
+    "copy ca/root.key back for one start",
+)
 
 
 class Leaf:
@@ -41,8 +49,7 @@ class Leaf:
         self._files = files
         self._clock = clock
         self._signed_ms = 0
-        #: Notes about the authority, for users.
-        self.notes: tuple[str, ...] = ()
+        self._lacks_root_key = False
 
     def fresh(self) -> ServerTls:
         """Return a TLS configuration with a new key and its certificate.
@@ -65,7 +72,7 @@ class Leaf:
         """
         now_ms, believed_ms = self._clock.wall_ms(), self._clock.believed_ms()
         if not self.authority.should_renew(now_ms, believed_ms):
-            self.notes = ()
+            self._lacks_root_key = False
             return False
         try:
             renewed = await asyncio.to_thread(self._files.renew, now_ms, believed_ms)
@@ -73,15 +80,17 @@ class Leaf:
             logger.warning("a new intermediate certificate is not used yet", extra={"why": failure.what})
             return False
         if renewed is None:
-            if not self.notes:
-                self.notes = (
-                    "a new intermediate certificate needs the root key: copy ca/root.key back for one start",
-                )
-                logger.warning(self.notes[0])
+            if not self._lacks_root_key:
+                logger.warning("%s", _NO_ROOT_KEY)
+            self._lacks_root_key = True
             return False
-        self.authority, self.notes = renewed, ()
+        self.authority, self._lacks_root_key = renewed, False
         logger.info("the root signed a new intermediate certificate")
         return True
+
+    def notes(self) -> list[Note]:
+        """Return a note while the intermediate certificate cannot be renewed."""
+        return [_NO_ROOT_KEY] if self._lacks_root_key else []
 
     async def keep(
         self, use: Callable[[ServerTls], None], signed: Callable[[Authority], Awaitable[None]]

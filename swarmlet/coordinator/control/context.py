@@ -27,7 +27,6 @@ from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
 from swarmlet.coordinator.state.network_state import NetworkState
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.state_writer import Listener, StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -38,6 +37,7 @@ from swarmlet.coordinator.updating.node_updates import NodeUpdates
 from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.model.address import Address
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.notes import Note
 from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import WorkloadSpec
 

@@ -5,21 +5,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Sequence
 
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.notifications import send
 from swarmlet.coordinator.control.problems import survey
+from swarmlet.coordinator.control.workloads.published_ports import status_of
 from swarmlet.coordinator.notifications.messages import combined
-from swarmlet.coordinator.notifications.notices import Notices
+from swarmlet.coordinator.notifications.notices import Notices, Subjects
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import receivers
 from swarmlet.coordinator.store.commands import Notice, RecordNotices
 from swarmlet.coordinator.store.receivers import Receiver
 from swarmlet.coordinator.views.problems.causes import Problem, problems
+from swarmlet.coordinator.views.problems.of_workloads import is_starting
 from swarmlet.coordinator.views.problems.symptoms import Stranded, Symptom
 from swarmlet.errors import SwarmletError
+from swarmlet.model.membership import PAST
 from swarmlet.model.rollout import EXCHANGING
 
 logger = logging.getLogger(__name__)
@@ -72,16 +75,23 @@ class NotificationLoop:
             return problems([*symptoms, *stranded], nodes, {})[0]
 
         current = problems(found, nodes, dismissed)
-        outbox.add(self._notices.look(current, part, set(self._changing()), context.now_ms()))
+        outbox.add(self._notices.look(current, part, self._subjects(stranded), context.now_ms()))
         self._filled.set()
         await self._record()
 
-    def _changing(self) -> Iterator[str]:
-        """Yield the names of workloads that are updated: the next version may fail too."""
-        cluster = self._services.cluster
+    def _subjects(self, stranded: Sequence[Stranded]) -> Subjects:
+        """Return the nodes and workloads; one under update is unproven, as its next version may fail."""
+        cluster, now_ms = self._services.cluster, self._context.now_ms()
+        present = {uid for uid, node in cluster.nodes.items() if node.state not in PAST}
+        unproven = {one.workload.name for one in stranded if not one.workload.running}
+        told = self._notices.told.values() if self._notices else ()
+        watched = {subject for notice in told for subject, _ in notice.symptoms.values()}
         for row in cluster.workloads.values():
-            if row.rollout.phase in EXCHANGING and not row.stopping:
-                yield shown_name(cluster, row.spec)
+            if not row.stopping and (name := shown_name(cluster, row.spec)) in watched:
+                present.add(name)
+                if row.rollout.phase in EXCHANGING or is_starting(status_of(self._services, row), now_ms):
+                    unproven.add(name)
+        return Subjects(unproven, present)
 
     async def _record(self) -> None:
         """Store the notices once a receiver has everything; until then a restart tells it anew."""
@@ -104,14 +114,16 @@ class NotificationLoop:
             if not queue.waiting or queue.due_ms > now_ms():
                 continue
             waiting = list(queue.waiting)
-            outcome = await send(self._services, receiver, combined(waiting))
-            if outcome.sent:
-                queue.took(waiting[: outcome.sent] if outcome.failure else waiting, now_ms())
+            outcome = await send(self._services, receiver, messages := combined(waiting))
+            done = outcome.sent + outcome.is_refused  # another try of the same text would fail too
+            if done:
+                is_whole = len(messages) < len(waiting) or not outcome.failure
+                queue.took(waiting if is_whole else waiting[:done], now_ms() if outcome.sent else None)
                 await self._record()
             if outcome.failure:
                 about = {"receiver": receiver.name, "why": outcome.failure}
                 logger.warning("a notification was not delivered", extra=about)
-                queue.failed(outcome.failure, now_ms())
+                queue.failed(outcome.failure, now_ms(), is_refused=outcome.is_refused)
 
 
 async def _logged(step: Awaitable[None]) -> None:

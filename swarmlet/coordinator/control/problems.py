@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control import nodes
@@ -15,11 +15,11 @@ from swarmlet.coordinator.control.workloads.published_ports import status_of, wh
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.store import dismissals
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
-from swarmlet.coordinator.views.problems import symptoms
+from swarmlet.coordinator.views.problems import of_workloads, symptoms
 from swarmlet.coordinator.views.problems.causes import Problem, problems
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
-from swarmlet.model.problems import ProblemList
+from swarmlet.model.problems import ProblemKind, ProblemList
 
 logger = logging.getLogger(__name__)
 
@@ -27,6 +27,8 @@ logger = logging.getLogger(__name__)
 _LOOK_S: Final = 30.0
 #: Replicas that are looked at without a pause.
 _SLICE: Final = 200
+
+_Found = symptoms.Symptom | symptoms.Stranded
 
 
 async def listing(context: Context, *, with_dismissed: bool) -> ProblemList:
@@ -91,7 +93,7 @@ async def expire(context: Context, absent_before: set[str]) -> set[str]:
 class Survey(NamedTuple):
     """All that is wrong now, with the nodes and the dismissals."""
 
-    found: list[symptoms.Symptom | symptoms.Stranded]
+    found: list[_Found]
     nodes: list[NodeRow]
     dismissed: Mapping[str, dismissals.Dismissal]
 
@@ -103,26 +105,37 @@ async def _current(context: Context) -> list[Problem]:
 async def survey(context: Context) -> Survey:
     """Look at all nodes, notes and workloads."""
     rows: list[NodeRow] = await (await nodes.listing(context, RequestedPage(), brief=True)).views()
-    found: list[symptoms.Symptom | symptoms.Stranded] = [one for row in rows for one in symptoms.of_node(row)]
-    notes = await context.services.notes()
-    found += map(symptoms.of_note, notes)
-    found += await _of_workloads(context, [str(note) for note in notes])
+    found: list[_Found] = [one for row in rows for one in symptoms.of_node(row)]
+    found += map(symptoms.of_note, await context.services.notes())
+    found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
-    return Survey(found, rows, dismissed)
+    return Survey([_as_dismissed(one, dismissed) for one in found] if dismissed else found, rows, dismissed)
 
 
-async def _of_workloads(context: Context, notes: Sequence[str]) -> list[symptoms.Symptom | symptoms.Stranded]:
+def _as_dismissed(one: _Found, dismissed: Mapping[str, dismissals.Dismissal]) -> _Found:
+    """Return a symptom under the key with which an older version has dismissed it, if one has."""
+    if isinstance(one, symptoms.Symptom) and one.old_key in dismissed:
+        return one._replace(key=one.old_key)
+    return one
+
+
+async def _of_workloads(context: Context) -> list[_Found]:
     services, cluster = context.services, context.services.cluster
     reasons, counted = Reasons(cluster, services.planning), 0
-    found: list[symptoms.Symptom | symptoms.Stranded] = []
+    found: list[_Found] = []
     for workload_id in list(cluster.workloads):
         if (row := cluster.workloads.get(workload_id)) is None or row.stopping:
             continue
         row = reasons.explained(row)
         status, now_ms = status_of(services, row), context.now_ms()
-        unsaid = (why for why in why_unreachable(services, row) if not any(why in note for note in notes))
-        own = [*symptoms.of_workload(cluster, row, status, now_ms)]
-        found += own or symptoms.of_addresses(cluster, row, status, unsaid, now_ms)
+        own = [*of_workloads.of_workload(cluster, row, status, now_ms)]
+        found += own
+        # A failed update, or one lost replica, does not explain a broken address.
+        if not any(
+            isinstance(one, symptoms.Symptom) and one.kind is not ProblemKind.UPDATE_FAILED for one in own
+        ):
+            broken = why_unreachable(services, row) if status.running else ()
+            found += of_workloads.of_addresses(cluster, row, status, broken, now_ms)
         if (counted := counted + 1 + len(row.numbers)) >= _SLICE:
             counted = 0
             await asyncio.sleep(0)

@@ -19,6 +19,7 @@ from swarmlet.coordinator.discovery.responder import Answerer, Responder
 from swarmlet.link.interfaces import Interface, interfaces, own_addresses
 from swarmlet.model import discovery_datagrams
 from swarmlet.model.announcement import Announcement
+from swarmlet.model.notes import Note
 
 logger = logging.getLogger("swarmlet.coordinator.announcing")
 
@@ -26,6 +27,11 @@ logger = logging.getLogger("swarmlet.coordinator.announcing")
 LOOK_AGAIN_S = 15.0
 #: Seconds after a change of the cluster until the names are compared: a port has to open first.
 _NAMES_S = 1.0
+
+_NO_BROADCAST = Note(
+    "part:devices cannot find the cluster by broadcast", "devices cannot find the cluster by broadcast"
+)
+_NO_MDNS = Note("part:devices cannot find the cluster by mDNS", "devices cannot find the cluster by mDNS")
 
 
 class Announcing:
@@ -53,8 +59,7 @@ class Announcing:
         self._responder: Responder | None = None
         self._published: mdns.Published | None = None
         self._published_place: mdns.AnnouncedAddresses | None = None
-        #: Reasons why devices may not find the cluster, for users.
-        self.notes: tuple[str, ...] = ()
+        self._notes: tuple[Note, ...] = ()
 
     async def run(self) -> None:
         """Announce until cancelled."""
@@ -91,27 +96,31 @@ class Announcing:
                     if self._names() != names:
                         return
 
+    def notes(self) -> tuple[Note, ...]:
+        """Return why devices may not find the cluster."""
+        return self._notes
+
     def counts(self) -> dict[str, int]:
         """Return the number of answered broadcast questions, and of the others by reason."""
         return {} if self._responder is None else self._responder.counts()
 
-    async def _announce_once(self, port: int) -> tuple[str, ...]:
+    async def _announce_once(self, port: int) -> tuple[Note, ...]:
         present = interfaces()
         return (*self._broadcast(present), *await self._multicast(present, port))
 
-    def _tell(self, notes: tuple[str, ...]) -> None:
+    def _tell(self, notes: tuple[Note, ...]) -> None:
         for note in notes:
-            if note not in self.notes:
-                logger.warning(note)
-        self.notes = notes
+            if note not in self._notes:
+                logger.warning("%s", note)
+        self._notes = notes
 
-    def _broadcast(self, present: tuple[Interface, ...]) -> list[str]:
+    def _broadcast(self, present: tuple[Interface, ...]) -> list[Note]:
         if self._responder is None or not present:
             return []
         trouble = self._responder.follow(present)
-        return [f"devices cannot find the cluster by broadcast: {trouble}"] if trouble else []
+        return [_NO_BROADCAST._replace(detail=trouble)] if trouble else []
 
-    async def _multicast(self, present: tuple[Interface, ...], port: int) -> list[str]:
+    async def _multicast(self, present: tuple[Interface, ...], port: int) -> list[Note]:
         place = mdns.place(self._bind, present, own_addresses())
         if place == self._published_place:
             return await self._announce_names()
@@ -121,18 +130,22 @@ class Announcing:
         try:
             self._published = await mdns.publish(self._announcement(), place, port)
         except ImportError:
-            return ["devices cannot find the cluster by mDNS: the package zeroconf is not installed"]
+            return [_NO_MDNS._replace(detail="the package zeroconf is not installed")]
         except Exception as fault:  # noqa: BLE001 - broadcasts must work also when the library fails
             detail = getattr(fault, "strerror", None) or str(fault) or type(fault).__name__
-            return [f"devices cannot find the cluster by mDNS: {detail.lower()}"]
+            return [_NO_MDNS._replace(detail=detail.lower())]
         self._published_place = place
         return await self._announce_names()
 
-    async def _announce_names(self) -> list[str]:
+    async def _announce_names(self) -> list[Note]:
         taken = {} if self._published is None else await self._published.name(self._names())
         return [
-            f"{name}.local is not announced, because {address} has that name; choose another one for  mdns:"
-            "  or the domain"
+            Note(
+                f"part:{name}.local is not announced, because {address} has that name; choose another one for"
+                "  mdns",
+                f"{name}.local is not announced, because {address} has that name",
+                step="choose another one for  mdns:  or the domain",
+            )
             for name, address in taken.items()
         ]
 

@@ -18,6 +18,7 @@ from swarmlet.coordinator.host.addresses import ANY, ANY_IPV4, reached_at, usual
 from swarmlet.coordinator.host.counters import read_number, write_number
 from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.model.address import Address, is_loopback, parse_address
+from swarmlet.model.notes import Note
 from swarmlet.system.port_holders import holder_of
 
 _PORT_FILE = "port"
@@ -71,13 +72,13 @@ class Listening:
         self,
         listeners: tuple[int, ...] = (),
         bound: tuple[str, ...] = (),
-        notes: tuple[str, ...] = (),
+        notes: tuple[Note, ...] = (),
         look: Callable[[], tuple[str, ...]] = tuple,
         *,
         chosen: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        self.listeners, self.bound, self.notes = listeners, bound, notes
+        self.listeners, self.bound, self.start_notes = listeners, bound, notes
         self._find_endpoints, self._chosen, self._clock = look, chosen, clock or SystemClock()
         self._endpoints, self._checked_s = look(), self._clock.boot()
 
@@ -90,17 +91,18 @@ class Listening:
             self._endpoints = self._endpoints if _is_local_only(endpoints) else endpoints
         return self._endpoints
 
-    @property
-    def troubles(self) -> tuple[str, ...]:
+    def notes(self) -> list[Note]:
         """Return why other machines cannot reach the cluster, if they cannot."""
         if self._chosen or not _is_local_only(self.endpoints):
-            return ()
+            return []
+        why = "it has no other address (set STRATOSWARM_ADVERTISE)"
         if self.bound and parse_address(self.bound[0]).host == ANY_IPV4 and usual_bind() == ANY:
             why = "it listens on IPv4, and the machine has IPv6 only (start it again with  --bind :: )"
-            return (f"only this machine can reach the cluster: {why}",)
-        return (
-            "only this machine can reach the cluster: it has no other address (set STRATOSWARM_ADVERTISE)",
-        )
+        return [
+            Note(
+                "part:only this machine can reach the cluster", "only this machine can reach the cluster", why
+            )
+        ]
 
 
 def whereabouts(options: ListenOptions, clock: Clock) -> Callable[[], tuple[str, ...]]:
@@ -150,7 +152,7 @@ def cluster_address(options: ListenOptions, directory: Path) -> Address:
 
 def _bind_cluster_port(
     bind: Callable[[int], tuple[int, str]], options: ListenOptions, directory: Path
-) -> tuple[int, str, list[str]]:
+) -> tuple[int, str, list[Note]]:
     """Open the cluster's port: the configured one, the stored one, the default, or a free one."""
     if options.asked:
         listener, address = _bind_requested(bind, options.port, _PORT_KEY)
@@ -165,21 +167,22 @@ def _bind_cluster_port(
 
 def _with_notes(
     listener: int, address: str, options: ListenOptions, directory: Path
-) -> tuple[int, str, list[str]]:
+) -> tuple[int, str, list[Note]]:
     """Store a port other than the default; return the listener with notes about unusual ports."""
     port, remembered = parse_address(address).port, _stored_port(directory)
     _store_port(directory, port if port != options.port else None)
     notes = []
     if options.port and port == remembered != options.port:
-        notes.append(f"the cluster listens on port {port}, as last time, not on {options.port}")
+        key = f"start:the cluster listens on port {port}, as last time, not on {options.port}"
+        notes.append(Note(key, f"the cluster listens on port {port}, as last time, not on {options.port}"))
     elif options.port not in (0, port):
-        notes.append(
+        summary = (
             f"port {options.port} is taken{holder_of(options.port)}; the cluster listens on {port} instead"
         )
+        notes.append(Note("start:port-taken", summary))  # the next start has the note above
     if remembered not in (None, port):
-        notes.append(
-            f"nodes know port {remembered}, which is taken{holder_of(remembered)}: free it and start again"
-        )
+        summary = f"nodes know port {remembered}, which is taken{holder_of(remembered)}"
+        notes.append(Note("start:known-port-taken", summary, "free it and start again"))
     return listener, address, notes
 
 

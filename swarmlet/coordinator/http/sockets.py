@@ -15,6 +15,7 @@ from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.store.connection import far_away
 from swarmlet.errors import Code, error
 from swarmlet.model import coordinator_paths
+from swarmlet.model.notes import Note
 
 
 class Connection(NamedTuple):
@@ -31,7 +32,7 @@ class Connection(NamedTuple):
                 await self.writer.drain()
 
 
-def prepare(directory: Path) -> tuple[str, list[str]]:
+def prepare(directory: Path) -> tuple[str, list[Note]]:
     """Create the directory of the admin socket; return the socket's path, and warnings.
 
     It is the coordinator's directory, or a short one if that path is too long for a socket. Only the owner
@@ -57,10 +58,12 @@ def prepare(directory: Path) -> tuple[str, list[str]]:
             path=str(parent),
             detail="it belongs to another user or is open to others",
         )
-    return path, [*notes, f"the path of the directory is too long for a socket; the admin socket is {path}"]
+    key = f"start:the path of the directory is too long for a socket; the admin socket is {path}"
+    summary = f"the path of the directory is too long for a socket; the admin socket is {path}"
+    return path, [*notes, Note(key, summary)]
 
 
-def _restrict_access(directory: Path) -> list[str]:
+def _restrict_access(directory: Path) -> list[Note]:
     """Keep other users out of the coordinator's directory; return warnings."""
     mode = stat.S_IMODE(directory.stat().st_mode)
     # Workloads of a node that `stratoswarm up` runs here need to pass through, without listing or writing.
@@ -70,9 +73,11 @@ def _restrict_access(directory: Path) -> list[str]:
     try:
         directory.chmod(mode & ~forbidden)
     except OSError as failure:
-        reason = f"{failure.strerror}: chmod 700 {directory}"
-        return [f"other users may enter {directory}, which holds the cluster's keys; {reason}"]
-    return [f"other users could enter {directory} (mode {mode:04o}); now only its owner can"]
+        summary = f"other users may enter {directory}, which holds the cluster's keys; {failure.strerror}"
+        key = f"start:other users may enter {directory}, which holds the cluster's keys; {failure.strerror}"
+        return [Note(key, summary, f"chmod 700 {directory}")]
+    summary = f"other users could enter {directory} (mode {mode:04o}); now only its owner can"
+    return [Note("start:directory-closed", summary)]
 
 
 @contextlib.contextmanager

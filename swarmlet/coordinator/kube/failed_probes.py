@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from swarmlet.coordinator.kube.views.pods import Replica
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.records import AssignmentRecord
 
-_FAILED: Final = "health check failed"
 _MOST: Final = 1000
 
 
@@ -20,7 +20,7 @@ class FailedProbes:
 
     def note(self, changed: Iterable[AssignmentRecord]) -> None:
         """Keep those of some assignments whose check has failed."""
-        for record in (record for record in changed if _FAILED in record.reason):
+        for record in (record for record in changed if cause_of(record).kind == CauseKind.CHECK_FAILED):
             self._reports.pop((record.assignment_id, record.epoch), None)
             self._reports[record.assignment_id, record.epoch] = record
             if len(self._reports) > _MOST:

@@ -38,6 +38,7 @@ from swarmlet.model.address import Address, is_ip, is_loopback, parse_address
 from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.membership import NodeState
 from swarmlet.model.mesh import MeshView, MeshViews
+from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord
 
 logger = logging.getLogger("swarmlet.coordinator.hub")
@@ -127,8 +128,11 @@ class Hub:
         #: Removals whose events wait until the cluster state has their reasons.
         self._unlisted: dict[str, str] = {}
         self.happenings = Happenings(clock.wall_ms())
-        #: Reasons why the mesh is off or limited, for users.
-        self.notes: tuple[str, ...] = ()
+        self._notes: tuple[Note, ...] = ()
+
+    def notes(self) -> tuple[Note, ...]:
+        """Return why gossip is off or limited."""
+        return self._notes
 
     @property
     def handlers(self) -> Mapping[type, Handler]:
@@ -156,9 +160,9 @@ class Hub:
             self._start_mesh(str(Address(self._host, address.port)), self._terms.probe_ms)
         except _native.NativeError as fault:
             self._authority = None
-            self.notes = (f"members do not gossip: {fault.args[-1]}",)
-        for note in self.notes:
-            logger.warning(note)
+            self._notes = (Note("part:members do not gossip", "members do not gossip", fault.args[-1]),)
+        for note in self._notes:
+            logger.warning("%s", note)
 
     def _start_mesh(self, address: str, probe_ms: int) -> None:
         directory = self._terms.directory
@@ -176,7 +180,11 @@ class Hub:
         )
         self._authority = authority
         if bound is None:
-            self.notes = (f"members gossip without the coordinator: {address} is no address of this machine",)
+            key, why = (
+                "part:members gossip without the coordinator",
+                f"{address} is no address of this machine",
+            )
+            self._notes = (Note(key, "members gossip without the coordinator", why),)
         else:
             logger.info("the coordinator gossips", extra={"address": bound})
 

@@ -20,7 +20,7 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.port_shares import PortShares, ShareKey
 from swarmlet.link.proxy_protocol import header_of
 from swarmlet.link.published_sockets import LimitWarnings, prepare
-from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget
+from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, PortTarget
 from swarmlet.model.text import printable
 
 logger = logging.getLogger("swarmlet.coordinator.publishing")
@@ -66,6 +66,8 @@ class PortConnections:
         self._warnings = LimitWarnings(logger)
         #: Why a replica refused the last visitor of a published port, until one is taken.
         self.refusals: dict[int, str] = {}
+        #: Called with the id of an assignment that has refused a visitor.
+        self.on_refused: Callable[[str], None] = lambda _assignment_id: None
 
     async def forward(
         self,
@@ -137,7 +139,8 @@ class PortConnections:
                     await asyncio.sleep(_ROOM_S)
                 await node_stream.take_over(client)
         except SwarmletError as failure:
-            if failure.code == Code.PORT_CLOSED:
+            if failure.code == Code.PORT_CLOSED and isinstance(backend.target, PortTarget):
+                self.on_refused(backend.target.assignment_id)
                 self.refusals[port] = printable(str(failure.fields.get("detail", "")), 100)
             extra = {"port": port, "node": backend.node_uid, "why": str(failure)}
             logger.debug("a replica did not take a connection", extra=extra)

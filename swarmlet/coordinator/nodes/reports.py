@@ -10,6 +10,8 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
+import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.connections import Peer
@@ -17,6 +19,7 @@ from swarmlet.coordinator.sealing.copied_values import without_copies
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem
+from swarmlet.model.causes import cause_of, without_output
 from swarmlet.model.workload import Observation
 
 logger = logging.getLogger("swarmlet.coordinator.reports")
@@ -45,17 +48,29 @@ class _Pending:
 
 
 def _cost(observation: Observation | None) -> int:
-    return 0 if observation is None else _BASE_COST * (1 + len(observation.runs)) + len(observation.reason)
+    if observation is None:
+        return 0
+    of_cause = len(msgspec.msgpack.encode(observation.cause)) if observation.cause else 0
+    return _BASE_COST * (1 + len(observation.runs)) + len(observation.reason) + of_cause
 
 
 def without_sealed(cluster: ClusterState, observation: Observation) -> Observation:
-    """Return an observation without the sealed values that its reasons quote from commands."""
+    """Return an observation without the sealed values that it may quote from commands or from programs."""
     record = cluster.assignments.get(observation.assignment_id)
     if record is None or not (observation.reason or observation.runs):
         return observation
-    spec = cluster.whole_spec(record.workload_id, record.version)
+    spec, cause, reason = (
+        cluster.whole_spec(record.workload_id, record.version),
+        cause_of(observation),
+        observation.reason,
+    )
+    if observation.cause is UNSET and cause.output:  # agents up to 75a9d9a9 leave secrets in it
+        reason, cause = without_output(reason, cause), replace(cause, output="")
+    if cause.fields or cause.output:
+        fields = {name: without_copies(value, spec) for name, value in cause.fields.items()}
+        cause = replace(cause, fields=fields, output=without_copies(cause.output, spec))
     runs = tuple(replace(run, reason=without_copies(run.reason, spec)) for run in observation.runs)
-    return replace(observation, reason=without_copies(observation.reason, spec), runs=runs)
+    return replace(observation, reason=without_copies(reason, spec), runs=runs, cause=cause)
 
 
 class Reports:

@@ -25,11 +25,15 @@ class Job(msgspec.Struct, frozen=True):
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """How far the process has come: the kind of the receiver, the messages that it took, and why no more."""
+    """How far the process has come: the kind of the receiver, the messages that it took, and why no more.
+
+    ``is_refused`` says that the receiver works, and will never accept the next message.
+    """
 
     service: str = ""
     sent: int = 0
     failure: str = ""
+    is_refused: bool = False
 
 
 async def deliver(url: str, messages: Sequence[Message]) -> Outcome:

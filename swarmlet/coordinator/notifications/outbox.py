@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from swarmlet.coordinator.state.notes import Note
+from swarmlet.model.notes import Note
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.notifications.messages import Message
@@ -27,17 +27,21 @@ class Queue:
     failure: str = ""
     failures: int = 0
     due_ms: int = 0
+    #: Whether the receiver refused the last message, which was dropped.
+    has_refused: bool = False
 
-    def took(self, messages: Sequence[Message], now_ms: int) -> None:
-        """Record that the receiver took messages; what else waits is due at once."""
+    def took(self, messages: Sequence[Message], now_ms: int | None) -> None:
+        """Remove messages that the receiver took at ``now_ms``, or refused; the next ones are due at once."""
         for message in messages:
             if self.waiting and self.waiting[0] is message:
                 self.waiting.popleft()
-        self.sent_ms, self.failure, self.failures, self.due_ms = now_ms, "", 0, 0
+        self.sent_ms = self.sent_ms if now_ms is None else now_ms
+        self.failure, self.failures, self.due_ms, self.has_refused = "", 0, 0, False
 
-    def failed(self, why: str, now_ms: int) -> None:
+    def failed(self, why: str, now_ms: int, *, is_refused: bool = False) -> None:
         """Record that the receiver did not take a message."""
-        self.due_ms = now_ms + min(RETRY_MS << min(self.failures, 10), _MOST_RETRY_MS)
+        self.due_ms = 0 if is_refused else now_ms + min(RETRY_MS << min(self.failures, 10), _MOST_RETRY_MS)
+        self.has_refused = is_refused
         self.failure, self.failures = why, self.failures + 1
 
 
@@ -65,5 +69,5 @@ class Outbox:
                 step=f" stratoswarm notify test {name}",
             )
             for name, queue in self.queues.items()
-            if queue.waiting and queue.failures > 1
+            if queue.has_refused or (queue.waiting and queue.failures > 1)
         ]

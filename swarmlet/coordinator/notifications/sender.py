@@ -13,6 +13,7 @@ from urllib.parse import unquote
 import msgspec
 
 from swarmlet.coordinator.notifications.delivery import Job, Outcome
+from swarmlet.coordinator.notifications.messages import Message
 from swarmlet.system.authorities import trust_system
 from swarmlet.system.pip_commands import extra_command
 
@@ -26,6 +27,13 @@ _FILES: Final = re.compile(
 _CAUSE: Final = re.compile(
     r"\[(?:Errno -?\d+|SSL[^\]]*)\] ([^'\"()]+)|(timed out)|\((5\d\d), b['\"]([^'\"]+)"
 )
+#: How Apprise logs the answers of HTTP and SMTP that refuse one text: bad, too large, or taken for spam.
+_REFUSED: Final = re.compile(r"\berror=(?:400|413|422)\b|\A55[24] ")
+#: Chats that render Markdown although Apprise sends them plain text.
+_CHATS: Final = re.compile(
+    r"Mattermost|Discord|Slack|Rocket|Matrix|Zulip|Teams|Workflows|Google Chat|Guilded"
+)
+_SMTPS_PORT: Final = 465
 
 
 class _Reasons(logging.Handler):
@@ -34,6 +42,11 @@ class _Reasons(logging.Handler):
     def __init__(self) -> None:
         super().__init__()
         self.said: list[str] = []
+
+    @property
+    def is_refusal(self) -> bool:
+        """Whether the receiver has refused the text itself."""
+        return any(map(_REFUSED.search, self.said))
 
     def emit(self, record: logging.LogRecord) -> None:
         text = record.getMessage()
@@ -77,12 +90,24 @@ def _send(job: Job) -> Iterator[Outcome]:
         yield Outcome(failure=f"its port is no number from 1 to {_LAST_PORT}")
         return
     service, sender = str(receiver.service_name), apprise.Apprise(receiver, asset)
+    if receiver.overflow_mode == apprise.OverflowMode.UPSTREAM:  # which leaves a long text to be refused
+        receiver.overflow_mode = apprise.OverflowMode.TRUNCATE
+    if job.url.startswith("mailtos:") and receiver.port == _SMTPS_PORT and "mode=" not in job.url:
+        setattr(receiver, "secure_mode", "ssl")  # noqa: B010 - only receivers of mail have it
+    is_chat = receiver.notify_format == apprise.NotifyFormat.MARKDOWN or _CHATS.search(service)
+
+    def takes(message: Message) -> bool:
+        reasons.said.clear()
+        return bool(sender.notify(message.body, message.title, message.tone, body_format="text"))
+
     yield Outcome(service)
     for sent, message in enumerate(job.messages):
-        reasons.said.clear()
-        if not sender.notify(message.body, message.title, message.tone, body_format="text"):
+        # Where the text is refused, its title alone may pass.
+        if not takes(message.for_chat() if is_chat else message) and not (
+            reasons.is_refusal and takes(message._replace(body="Next: stratoswarm problems"))
+        ):
             why = without_secrets(": ".join(dict.fromkeys(reasons.said)), job.url)
-            yield Outcome(service, sent, why or "it did not take it")
+            yield Outcome(service, sent, why or "it did not take it", reasons.is_refusal)
             return
         yield Outcome(service, sent + 1)
 

@@ -46,6 +46,7 @@ from swarmlet.model.coordinators import (
     CoordinatorList,
     CoordinatorRecord,
 )
+from swarmlet.model.notes import Note
 
 #: Seconds between two checks of the members.
 _LOOK_S: Final = 1.0
@@ -381,9 +382,9 @@ class Group:
         """Return the vote of a node, if it has one."""
         return self.devices.vote_of(node_uid, self._others.records.values())
 
-    def notes(self) -> tuple[str, ...]:
+    def notes(self) -> list[Note]:
         """Return a warning for people when something is wrong with the coordinators."""
-        return notes_of(self.listed())
+        return [Note("coordinators", text) for text in notes_of(self.listed())]
 
     async def lead(self, endpoints: tuple[str, ...], cluster: ClusterState) -> None:
         """Do the leader's work for the group, until stopped."""

@@ -20,6 +20,7 @@ from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowde
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
+from swarmlet.model.causes import names_error
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
@@ -204,6 +205,5 @@ def _combined_reason(reasons: list[str]) -> str:
     if not reasons:
         return ""
     others = "" if len(reasons) == 1 else f", and {len(reasons) - 1} more"
-    return (
-        f"nodes that fit have no replica yet: {min(reasons, key=lambda reason: LOST not in reason)}{others}"
-    )
+    worst = next((reason for reason in reasons if names_error(reason, LOST)), reasons[0])
+    return f"nodes that fit have no replica yet: {worst}{others}"

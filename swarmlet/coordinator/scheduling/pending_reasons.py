@@ -18,6 +18,7 @@ from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.causes import names_error
 from swarmlet.model.cloud import INTERRUPTIBLE
 from swarmlet.model.cloud import LABELS as CLOUD_LABELS
 from swarmlet.model.constraints import Constraint, label_of
@@ -42,7 +43,7 @@ class Prospect(NamedTuple):
 
 def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     """Return what a replica of ``workload`` waits for if cluster and workload stay as they are."""
-    if LOST in workload.pending_reason:
+    if names_error(workload.pending_reason, LOST):
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
     may_be_tied = workload.spec.volumes or workload.spec.together or workload.rollout.moved
     homes = (home_of(cluster, workload, replica) for replica in (workload.numbers if may_be_tied else ()))

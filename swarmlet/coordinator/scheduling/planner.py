@@ -253,10 +253,10 @@ class _Planner:
         app = workload.spec.app
         if not (workload.spec.together or workload.rollout.deployed_ms):
             return False
-        if app not in self._reverts:
-            observe = self._successors.observed
-            self._reverts[app] = revert_of(self._dependencies(app), observe, self._context.now_ms)
-        return self._reverts[app] is not None
+        if (key := app or workload.workload_id) not in self._reverts:
+            application = self._dependencies(app) if app else Dependencies(self._cluster, app, workload)
+            self._reverts[key] = revert_of(application, self._successors.observed, self._context.now_ms)
+        return self._reverts[key] is not None
 
     def _is_withheld(self, workload: WorkloadRecord) -> bool:
         return application_order.may_be_withheld(self._cluster, workload) and bool(

@@ -20,6 +20,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.volume_affinity import stays
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Steer
+from swarmlet.model.causes import cause_of
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import NODE_FAULTS, is_ill
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -91,7 +92,7 @@ def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
     for node_uid in [uid for uid, ailments in cluster.ailments.items() if is_ill(ailments)]:
         for record in cluster.live_on(node_uid):
             workload = cluster.workloads[record.workload_id]
-            is_stuck = record.state is AssignmentState.PREPARING and record.reason.startswith(NODE_FAULTS)
+            is_stuck = record.state is AssignmentState.PREPARING and cause_of(record).code in NODE_FAULTS
             is_tied = stays(workload) or workload.spec.mode is Mode.DAEMON or workload.changing
             if not is_stuck or now_ms - record.state_since_ms < STRANDED_MS or record.stop or is_tied:
                 continue

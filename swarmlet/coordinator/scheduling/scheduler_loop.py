@@ -82,6 +82,12 @@ class SchedulerLoop:
         """Request a plan because something changed."""
         self._plan_requested.set()
 
+    def replan(self, workload_id: str) -> None:
+        """Request a plan for a workload under update, after a change that no command has made."""
+        if workload_id in self._cluster.rolling:
+            self._cluster.mark_dirty([workload_id])
+            self.wake()
+
     def placement(self, workload_id: str) -> tuple[PlacementView, ...]:
         """Return why each replica of a workload is on its node, where that is kept, or why it waits."""
         views = dict(self._placements.get(workload_id, {}))

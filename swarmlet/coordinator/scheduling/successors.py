@@ -67,6 +67,7 @@ class Successors:
             has_data=has_volumes or bool(spec.together and spec.together.after),
             served_ms=_served_ms(cluster, spec),
             sidecars=latest_sidecars(cluster, workload),
+            listening=cluster.listening,
         )
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:

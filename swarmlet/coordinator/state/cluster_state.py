@@ -103,6 +103,8 @@ class ClusterState:
         self.health: dict[str, Health] = {}
         #: The ailments that nodes report (``model/node_conditions.py``).
         self.ailments: dict[str, tuple[str, ...]] = {}
+        #: Whether each replica that should listen does so; ``None`` until it was tried (``port_checks.py``).
+        self.listening: dict[str, bool | None] = {}
         self._devices: dict[str, tuple[Lent, ...]] = {}
         #: The features of the agent of each node that sent a hello since the start (``model/features.py``).
         #: Only such a node is ready, so every placement has the features.
@@ -344,9 +346,9 @@ class ClusterState:
     def _may_hold_up_update(self, record: AssignmentRecord) -> bool:
         """Return whether other workloads may wait for a replica, or go back if it fails."""
         workload = self.workloads.get(record.workload_id)
-        if workload is None or not workload.spec.together:
+        if workload is None or not (workload.spec.together or workload.rollout.deployed_ms):
             return False
-        return bool(self.rolling) or record.restarts > 0 or not is_live(record)
+        return bool(self.rolling and workload.spec.together) or record.restarts > 0 or not is_live(record)
 
     def _is_on_draining_node(self, record: AssignmentRecord) -> bool:
         node = self.nodes.get(record.node_uid)

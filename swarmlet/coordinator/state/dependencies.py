@@ -29,11 +29,14 @@ class Dependency(NamedTuple):
 
 
 class Dependencies:
-    """The workloads of one application that run together; each run of a task is a workload of its own."""
+    """The workloads of one application that run together; each run of a task is a workload of its own.
 
-    def __init__(self, cluster: ClusterState, app: str) -> None:
+    A workload without an application is ``alone``.
+    """
+
+    def __init__(self, cluster: ClusterState, app: str, alone: WorkloadRecord | None = None) -> None:
         self.cluster = cluster
-        rows = oldest_first(cluster, app)
+        rows = [alone] if alone else oldest_first(cluster, app)
         #: The newest workload of each name that was not stopped, also of those that run apart.
         self.members = list({row.spec.name: row for row in rows if not row.stopping}.values())
         self._by_name: defaultdict[str, list[WorkloadRecord]] = defaultdict(list)

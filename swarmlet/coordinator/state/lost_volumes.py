@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import lacks_volume
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
@@ -83,6 +83,12 @@ def predecessors(cluster: ClusterState, node: NodeRecord) -> list[NodeRecord]:
 
 def why_lost(cluster: ClusterState, loss: Loss) -> str:
     """Return what was lost, and the ways out."""
+    failure = error_of(cluster, loss)
+    return f"{failure};  {failure.next}"
+
+
+def error_of(cluster: ClusterState, loss: Loss) -> SwarmletError:
+    """Return the error for a lost volume."""
     volume = loss.volume
     node, older = (cluster.called(uid) or "another node" for uid in (loss.node_uid, loss.older_uid))
     facts = [f"last mounted {instant(volume.used_ms // 1000)}"]
@@ -93,8 +99,7 @@ def why_lost(cluster: ClusterState, loss: Loss) -> str:
     if loss.older_uid:
         facts.append(f"{older} has an older copy")
     name = f"{volume.workload}/{volume.name}"
-    failure = error(Code.VOLUME_LOST, volume=name, node=node, last=", ".join(facts))
-    return f"{failure};  {failure.next}"
+    return error(Code.VOLUME_LOST, volume=name, node=node, last=", ".join(facts))
 
 
 def _lost_keys(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> list[Key]:

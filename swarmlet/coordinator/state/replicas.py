@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.errors import Code
+from swarmlet.model.causes import cause_of
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -100,12 +101,12 @@ def is_live(record: AssignmentRecord) -> bool:
 
 def lacks_volume(record: AssignmentRecord) -> bool:
     """Return whether a replica does not begin because its node has lost one of its volumes."""
-    return record.reason.startswith(LOST) and is_live(record) and not record.stop
+    return bool(record.reason) and cause_of(record).code == LOST and is_live(record) and not record.stop
 
 
 def lacks_command(record: AssignmentRecord) -> bool:
     """Return whether a replica failed because its command does not exist."""
-    return record.state is AssignmentState.FAILED and record.reason.startswith(Code.COMMAND_NOT_FOUND)
+    return record.state is AssignmentState.FAILED and cause_of(record).code == Code.COMMAND_NOT_FOUND
 
 
 def may_seek_command(workload: WorkloadRecord) -> bool:

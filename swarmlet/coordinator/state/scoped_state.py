@@ -92,6 +92,7 @@ class Section(ClusterState):
         self.homes = _WholeHomes(whole.homes)
         # Shared, because they are read only by uids of nodes in the section.
         self.health, self.ailments, self.features = whole.health, whole.ailments, whole.features
+        self.listening = whole.listening
         self._seen_changes = -1
         for node in whole.nodes.values():
             if has_node(self._scope, node):

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, Replicas, is_live, is_well
+from swarmlet.model.causes import NO_CAUSE, Cause, Why, cause_of, names_error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -26,7 +27,7 @@ class WorkloadStatus(NamedTuple):
     """The state of a workload, with its start and reason.
 
     ``running`` and ``succeeded`` count replicas; ``exit_code`` is set once the workload finished by itself.
-    ``is_down`` as :func:`is_down` says.
+    ``is_down`` as :func:`is_down` says. ``views/conditions.py`` adds the last two.
     """
 
     state: WorkloadState
@@ -36,6 +37,13 @@ class WorkloadStatus(NamedTuple):
     exit_code: int | None
     succeeded: int = 0
     is_down: bool = False
+    cause: Cause = NO_CAUSE
+    condition: str = ""
+    listens: bool | None = None
+
+    def because(self, reason: str, cause: Cause = NO_CAUSE) -> WorkloadStatus:
+        """Return this status with another reason."""
+        return self._replace(reason=reason, cause=cause)
 
 
 def workload_status(
@@ -61,14 +69,16 @@ def workload_status(
     changes = [record.state_since_ms for record in current]
     if down := is_down(workload, current, nodes):
         changes += [node.state_since_ms for one in current if (node := nodes.get(one.node_uid))]
+    why = Why(f"{_node_phrase(away)} away") if away else _why(workload, state, current, nodes, failing)
     return WorkloadStatus(
         state,
         max(changes, default=workload.created_ms),
-        f"{_node_phrase(away)} away" if away else _reason(workload, state, current, nodes, failing),
+        why.reason,
         sum(is_well(record, workload.spec, nodes.get(record.node_uid)) for record in current),
         _exit_code(state, current),
         sum(record.state is AssignmentState.SUCCEEDED for record in current),
         down,
+        why.cause,
     )
 
 
@@ -178,21 +188,32 @@ def _stays(
     return bool(workload.pending_reason) and any(home is not None and home.notice for home in homes)
 
 
-def _reason(
+def _why(
     workload: WorkloadRecord,
     state: WorkloadState,
     current: list[AssignmentRecord],
     nodes: Mapping[str, NodeRecord],
     failing: Collection[str],
-) -> str:
-    if state is WorkloadState.PENDING or LOST in workload.pending_reason or _stays(workload, current, nodes):
-        return workload.pending_reason
+) -> Why:
+    pending = workload.pending_reason
+    if pending and names_error(pending, LOST):
+        return Why(pending, Cause(code=LOST))
+    if state is WorkloadState.PENDING or _stays(workload, current, nodes):
+        return Why(pending)
     failed = next((record for record in current if record.state is AssignmentState.FAILED), None)
     if failed is not None:
-        return f"replica {failed.replica} failed: {failed.reason}" if failed.reason else ""
-    away = _on_nodes_away(current, nodes)
-    if away:
-        return away
+        return Why(failed.reason and f"replica {failed.replica} failed: {failed.reason}", cause_of(failed))
+    if away := _on_nodes_away(current, nodes):
+        return Why(away)
+    return _of_replicas(workload, current, nodes, failing)
+
+
+def _of_replicas(
+    workload: WorkloadRecord,
+    current: list[AssignmentRecord],
+    nodes: Mapping[str, NodeRecord],
+    failing: Collection[str],
+) -> Why:
     for record in current:
         node = nodes.get(record.node_uid)
         if (
@@ -201,13 +222,13 @@ def _reason(
             and node is not None
             and not record.reason
         ):
-            return f"replica {record.replica} waits until {node.name} can write its disk again"
-    reason = next((record.reason for record in current if record.reason), "")
-    unhealthy = next((record for record in current if _is_unhealthy(workload, record)), None)
-    if reason or unhealthy is None:
-        waits = workload.rollout.why and workload.rollout.active and not workload.stopping
-        return reason or (f"version {workload.version} waits: {workload.rollout.why}" if waits else "")
-    return f"replica {unhealthy.replica} has not answered its health check well yet"
+            return Why(f"replica {record.replica} waits until {node.name} can write its disk again")
+    if told := next((record for record in current if record.reason), None):
+        return Why(told.reason, cause_of(told))
+    if unhealthy := next((record for record in current if _is_unhealthy(workload, record)), None):
+        return Why(f"replica {unhealthy.replica} has not passed its health check yet")
+    waits = workload.rollout.why and workload.rollout.active and not workload.stopping
+    return Why(f"version {workload.version} waits: {workload.rollout.why}" if waits else "")
 
 
 def _on_nodes_away(current: Iterable[AssignmentRecord], nodes: Mapping[str, NodeRecord]) -> str:

@@ -427,12 +427,16 @@ class RemoveReceiver(Command, frozen=True, kw_only=True, tag="remove-receiver"):
 
 
 class Notice(msgspec.Struct, frozen=True):
-    """A problem that receivers were told of; ``symptoms`` has the subject and the kind of each key."""
+    """A problem that receivers were told of; ``symptoms`` has the subject and the kind of each key.
+
+    One that keeps coming back is over only after ``calm_ms`` without a symptom.
+    """
 
     notice_id: str
     summary: str
     since_ms: int
     symptoms: dict[str, tuple[str, str]]
+    calm_ms: int = 0
 
 
 class RecordNotices(Command, frozen=True, kw_only=True, tag="record-notices"):

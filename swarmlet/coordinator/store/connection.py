@@ -15,6 +15,7 @@ from typing import Final
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.store import schema
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.notes import Note
 from swarmlet.system import copy_on_write
 from swarmlet.system.permissions import mounted
 
@@ -42,7 +43,9 @@ def translate(failure: Exception, path: Path) -> SwarmletError:
         return full(path)
     if primary in _UNWRITABLE:
         return error(
-            Code.DATA_DIR_UNWRITABLE, path=str(path.parent), detail="; ".join((str(failure), *far_away(path)))
+            Code.DATA_DIR_UNWRITABLE,
+            path=str(path.parent),
+            detail="; ".join((str(failure), *map(str, far_away(path)))),
         )
     # For text that is not UTF-8 the sqlite3 module raises an OperationalError without a code.
     unreadable = isinstance(failure, ValueError | TypeError) or (
@@ -53,7 +56,7 @@ def translate(failure: Exception, path: Path) -> SwarmletError:
     return error(Code.INTERNAL, detail=f"the cluster database: {failure}")
 
 
-def far_away(path: Path) -> tuple[str, ...]:
+def far_away(path: Path) -> tuple[Note, ...]:
     """Return a warning for a database on another machine's disk.
 
     "WAL does not work over a network filesystem" (sqlite.org/wal.html): all processes must share memory,
@@ -62,11 +65,11 @@ def far_away(path: Path) -> tuple[str, ...]:
     mount = mounted(str(path.parent))
     if mount is None or not mount.is_far:
         return ()
-    warning = (
-        f"{path.parent} is on {mount}: the cluster's database is safe on a disk of this machine alone, and is"
-        " damaged when another machine opens it there"
+    why = (
+        "the cluster's database is safe on a disk of this machine alone, and is damaged when another machine"
+        " opens it there"
     )
-    return (warning,)
+    return (Note(f"start:{path.parent} is on {mount}", f"{path.parent} is on {mount}", why),)
 
 
 def full(path: Path) -> SwarmletError:

@@ -13,6 +13,8 @@ import msgspec
 
 from swarmlet.coordinator.store.audit import AuditRecord
 from swarmlet.coordinator.store.results import Admission, Result
+from swarmlet.model.causes import Cause
+from swarmlet.model.exits import Exits
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.records import (
@@ -42,6 +44,8 @@ _spec: Final = msgspec.json.Decoder(WorkloadSpec)
 _rollout: Final = msgspec.json.Decoder(Rollout)
 _sizes: Final = msgspec.json.Decoder(dict[str, int])
 _runs: Final = msgspec.json.Decoder(tuple[Ran, ...])
+_cause: Final = msgspec.json.Decoder(Cause)
+_exits: Final = msgspec.json.Decoder(Exits)
 _env: Final = msgspec.msgpack.Decoder(ClosedEnv)
 _result: Final = msgspec.msgpack.Decoder(Result)
 _admission: Final = msgspec.msgpack.Decoder(Admission)
@@ -64,7 +68,7 @@ IMAGE: Final = "name, digest, size, platforms, content, pushed_ms, pushed_by, cu
 SECRET: Final = "name, version, value, set_by"  # noqa: S105 - columns
 ASSIGNMENT: Final = (
     "assignment_id, workload_id, replica, epoch, node_uid, stop, state, sequence, state_since_ms, reason, "
-    "exit_code, restarts, created_ms, version, healthy_ms, runs"
+    "exit_code, restarts, created_ms, version, healthy_ms, runs, cause, exits"
 )
 LOG: Final = "seq, at_ms, actor, kind, audited, payload, digest, previous, hash"
 
@@ -166,8 +170,12 @@ def image(row: Row, used_by: tuple[str, ...] = ()) -> ImageRecord:
 
 def assignment(row: Row) -> AssignmentRecord:
     """Return the assignment in a row of :data:`ASSIGNMENT`."""
-    (assignment_id, workload_id, replica, epoch, node_uid, stop, state, *rest) = row
-    rest[-1] = () if rest[-1] is None else _runs.decode(rest[-1])
+    (assignment_id, workload_id, replica, epoch, node_uid, stop, state, *rest, runs, cause, exits) = row
+    rest += (
+        () if runs is None else _runs.decode(runs),
+        msgspec.UNSET if cause is None else _cause.decode(cause),
+        None if exits is None else _exits.decode(exits),
+    )
     return AssignmentRecord(
         assignment_id, workload_id, replica, epoch, node_uid, bool(stop), AssignmentState(state), *rest
     )

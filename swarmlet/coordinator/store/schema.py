@@ -456,6 +456,8 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         """,
         f"CREATE INDEX IF NOT EXISTS log_of_users ON log (seq) WHERE {OF_USERS}",
     ),
+    # The cause of an assignment's reason, if its agent sent one, and its latest series of exits.
+    ("ALTER TABLE assignment ADD COLUMN cause TEXT", "ALTER TABLE assignment ADD COLUMN exits TEXT"),
 )
 
 VERSION: Final = len(MIGRATIONS)

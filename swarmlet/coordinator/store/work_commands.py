@@ -42,7 +42,7 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
 
     A version with ``opens_ms`` waits until then for the ``reason``. A version with ``at_once`` ignores its
     window, and does not affect another version that waits. A ``joint`` version goes back with the rest of its
-    deployment; ``image_check`` is that of ``Rollout``.
+    deployment; ``image_check`` and ``port_check`` are those of ``Rollout``.
     """
 
     workload_id: str
@@ -53,6 +53,7 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     at_once: bool = False
     joint: bool = False
     image_check: bool = False
+    port_check: bool = False
 
 
 class Steer(msgspec.Struct, frozen=True):

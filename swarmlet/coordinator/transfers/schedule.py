@@ -15,7 +15,6 @@ from typing import Final, NamedTuple
 from swarmlet.clock import spoken
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
     application_of,
@@ -28,6 +27,7 @@ from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
+from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
 from swarmlet.model.spec import BackupPolicy, Schedule
 

@@ -21,7 +21,6 @@ from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import node_updates as stored
 from swarmlet.coordinator.store.command import ACTOR
@@ -55,6 +54,7 @@ from swarmlet.model.node_updates import (
     Step,
     UpdateState,
 )
+from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.text import printable
 from swarmlet.model.update_policy import UpdatePolicy, Window

@@ -11,13 +11,13 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import Site, place_of, proxy_addresses, proxy_node, proxy_replica
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, is_private
+from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
@@ -92,6 +92,10 @@ class Domains:
                 )
                 yield DomainView(domain.name, domain.path, url_of(domain), (), DomainState.FAILED, why)
 
+    def has_note_for(self, domain: DomainView) -> bool:
+        """Return whether a domain fails for a fault of the proxy, which :meth:`warnings` reports."""
+        return self._row is not None and not self._is_limited and domain.why == self._of_proxy.why
+
     def foreseen(self, spec: WorkloadSpec) -> dict[str, str]:
         """Return the addresses that a workload would get, each with why the proxy would not serve it."""
         verdicts = {url_of(domain): self._scheme_verdict(domain) for domain in spec.domains or ()}
@@ -144,7 +148,7 @@ class Domains:
             return _Verdict(DomainState.FAILED, f"{node.name}, the node of the proxy, is {node.state}")
         if node is None or proxy_replica(self._cluster, [row]) is None:
             status = current_status(self._cluster, row)
-            is_coming = status.state is WorkloadState.STARTING and "SWL-" not in status.reason
+            is_coming = status.state is WorkloadState.STARTING and not status.cause.code
             why = f"the proxy is {status.state}{': ' * bool(status.reason)}{status.reason}"
             return _Verdict(DomainState.WAITING if is_coming else DomainState.FAILED, why)
         return self._ports_verdict(node)

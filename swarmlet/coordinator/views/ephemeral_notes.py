@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from swarmlet.clock import spoken
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.model.names import few
+from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord, TokenRecord
 
 #: A token is named in the last quarter of its life, for a month at most, and for a week after its expiry.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
@@ -32,8 +33,6 @@ from swarmlet.model.workload import ends_by_itself
 #: The most entries of each list.
 _MOST: Final = 100
 _BORDER: Final = "a limited person may enter one of the two, and does not see the other"
-_NOT_READY: Final = "no replica is ready"
-_LISTENS: Final = "it listens at port"
 _SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
 
 
@@ -67,7 +66,7 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         dict(sorted(opened)[:_MOST]),
         (
             *lost,
-            *misleading_services(cluster, network, row),
+            *misleading_services(cluster, network, row).values(),
             *islice(_problems(cluster, network, row, reports), _MOST),
         ),
     )
@@ -110,12 +109,22 @@ def _names_of(row: WorkloadRecord, reach: Reach) -> tuple[str, ...]:
     return tuple(islice((name for target in targets for name in _shown_names(target)), _MOST))
 
 
+class _Outcome(enum.Enum):
+    OTHER = enum.auto()
+    NOT_READY = enum.auto()
+    WRONG_PORT = enum.auto()
+
+
 def reached(cluster: ClusterState, network: NetworkState, target: Target) -> ReachView:
     """Return the ports at which a target answers, and why it does not at all, or at some of a Service."""
+    return _reached(cluster, network, target)[0]
+
+
+def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tuple[ReachView, _Outcome]:
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
     if target.external:
         why = f"it leads to {target.external}, and from there to no pod, or in a loop"
-        return view(why=why if target.leads_inward else "", external=target.external)
+        return view(why=why if target.leads_inward else "", external=target.external), _Outcome.OTHER
     whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()
     for backend in target.backends:
         for record in network.replicas_of(backend):
@@ -127,33 +136,41 @@ def reached(cluster: ClusterState, network: NetworkState, target: Target) -> Rea
     if target.cluster_ip or (target.kind is TargetKind.DOMAIN and target.port):
         ports &= {*target.declared, target.port}
     closed = {*target.declared} - ports if target.cluster_ip or not ports else set()
+    outcome = _Outcome.OTHER
     if (ports and not closed) or not well:
-        why = "" if ports else _NOT_READY
+        why, outcome = ("", outcome) if ports else ("no replica is ready", _Outcome.NOT_READY)
     elif listening:
         asked = closed if ports else {*closed, target.port}
         wanted = {one.ports.get(port, port) for one in target.backends for port in asked}
-        why = f"{_LISTENS} {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
+        why = f"it listens at port {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
+        outcome = _Outcome.WRONG_PORT
     elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
         why = "the agents of its nodes are too old for names"
     elif target.row.spec.kind.needs_engine:
         why = "it listens on no TCP port, or on 127.0.0.1 alone"
     else:
         why = "it does not listen on $SWARM_PORT"
-    return view(tuple(sorted(ports)), why)
+    return view(tuple(sorted(ports)), why), outcome
 
 
 def why_refused(cluster: ClusterState, network: NetworkState, target: Target) -> str:
     """Return why the ready pods of a Service refuse one of its ports; a headless one promises no port."""
-    why = reached(cluster, network, target).why if target.cluster_ip and target.declared else ""
-    return "" if why == _NOT_READY else why
+    if not (target.cluster_ip and target.declared):
+        return ""
+    view, outcome = _reached(cluster, network, target)
+    return "" if outcome is _Outcome.NOT_READY else view.why
 
 
-def misleading_services(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> Iterator[str]:
-    """Yield the Services of a pod that lead past its ports; a pod without ports may still be starting."""
+def misleading_services(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> dict[str, str]:
+    """Return why Services lead past the ports of a pod, by name; a pod without ports may be starting."""
+    found = {}
     for target in network.directory.services_of(row) if serves(row) else ():
-        why = why_refused(cluster, network, target) if _is_visible(cluster, target) else ""
-        if why.startswith(_LISTENS):
-            yield f"its Service {target.names[0]} refuses connections so far: {why}"
+        if target.cluster_ip and target.declared and _is_visible(cluster, target):
+            view, outcome = _reached(cluster, network, target)
+            if outcome is _Outcome.WRONG_PORT:
+                name = target.names[0]
+                found[name] = f"its Service {name} refuses connections so far: {view.why}"
+    return found
 
 
 def _listed(ports: Iterable[int]) -> str:

@@ -11,11 +11,11 @@ from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.lost_volumes import losses, why_lost
+from swarmlet.coordinator.state.lost_volumes import error_of, losses
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.notes import Note
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
+from swarmlet.model.notes import Note
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import ClusterView
 
@@ -90,9 +90,9 @@ def _first(notes: Iterable[str]) -> list[str]:
 def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
     """Yield a note for each lost volume."""
     for loss in losses(cluster):
-        volume, (summary, _, step) = loss.volume, why_lost(cluster, loss).partition(";  ")
+        volume, failure = loss.volume, error_of(cluster, loss)
         key = f"volume:{loss.node_uid}:{volume.workload}:{volume.replica}:{volume.name}"
-        yield Note(key, summary, step=f" {step}")
+        yield Note(key, str(failure), step=f" {failure.next}")
 
 
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:

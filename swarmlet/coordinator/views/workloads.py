@@ -8,7 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import demand_of
-from swarmlet.coordinator.scheduling.daemons import NO_NODE, why_left_out
+from swarmlet.coordinator.scheduling.daemons import why_left_out
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
 from swarmlet.coordinator.scheduling.updates.application_order import may_be_withheld, why_withheld
 from swarmlet.coordinator.sealing.copied_values import masked
@@ -17,7 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import is_in_place, is_live
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
 from swarmlet.coordinator.state.workload_status import (
     WorkloadStatus,
     has_failed_update,
@@ -25,6 +25,7 @@ from swarmlet.coordinator.state.workload_status import (
     workload_status,
 )
 from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
+from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import NodeState
@@ -33,6 +34,7 @@ from swarmlet.model.rollout import Phase, UpdateView
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import OnPartition, WorkloadSpec
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
@@ -53,23 +55,23 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         {uid for uid, health in cluster.health.items() if health is Health.FAILING},
     )
     if is_seeking(workload, cluster.whole.replicas(workload.workload_id)):
-        status = status._replace(state=WorkloadState.STARTING, reason="", exit_code=None)
+        status = status.because("")._replace(state=WorkloadState.STARTING, exit_code=None)
     if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
-        return status._replace(reason=f"the coordinator's disk is full: {NO_ROOM}")
+        return status.because(f"the coordinator's disk is full: {NO_ROOM}")
     if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
         withheld = why_withheld(Dependencies(cluster, workload.spec.app), workload)
-        status = status._replace(reason=withheld or status.reason)
+        status = status.because(*withheld) if withheld else status
     if workload.spec.on_partition is OnPartition.STOP:
         for record in cluster.latest(workload.workload_id).values():
             node = cluster.nodes.get(record.node_uid)
             if node is not None and node.state is NodeState.READY and (reason := cluster.why_held(record)):
-                return status._replace(reason=reason)
+                return status.because(reason)
     if status.state is not WorkloadState.RUNNING or workload.spec.name not in cluster.homes.lost():
         return status
     live = (record for record in cluster.latest(workload.workload_id).values() if is_live(record))
     found = ((record, loss_on(cluster, workload, record.replica, record.node_uid)) for record in live)
     loss = next((loss for record, loss in found if loss and loss.node_uid == record.node_uid), None)
-    return status if loss is None else status._replace(reason=why_lost(cluster, loss))
+    return status if loss is None else status.because(why_lost(cluster, loss), Cause(code=LOST))
 
 
 def _whole(cluster: ClusterState, record: WorkloadRecord | VersionRecord) -> WorkloadSpec:
@@ -121,13 +123,16 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         leaving=workload.rollout.leaving,
         stuck=workload.rollout.stuck,
         down=status.is_down,
+        cause=status.cause,
+        condition=status.condition,
+        listens=status.listens,
     )
 
 
 def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadRecord) -> WorkloadView:
     """Return the view of a daemon workload with the reasons of the nodes that have no replica."""
     reasons = why_left_out(cluster, workload)
-    if reasons and view.reason == NO_NODE:
+    if reasons and view.state is WorkloadState.PENDING and not workload.wanted:
         return replace(view, reason=reasons, remedy=remedy(cluster, demand_of(workload.spec)))
     return replace(view, placement_note=f"{_EVERYWHERE}. These do not fit: {reasons}") if reasons else view
 
@@ -162,6 +167,7 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         opens_ms=rollout.opens_ms or None,
         obstacle=rollout.obstacle if rollout.active else None,
         why=rollout.why if rollout.active else "",
+        cause=cause_of(rollout) if rollout.failed else UNSET,
     )
 
 
@@ -196,16 +202,17 @@ def workload_row(
         ),
         succeeded=status.succeeded,
         down=status.is_down,
+        condition=status.condition,
         update=UNSET if (phase := _phase_of(cluster, workload)) is Phase.SETTLED else UpdateRow(phase),
     )
 
 
 def _why_taken_back(workload: WorkloadRecord) -> str:
-    """Return why a part of an application lacks its newest version, which may fail after ``deploy`` ended."""
+    """Return why a workload lacks its newest version, which may fail after ``deploy`` ended."""
     rollout = workload.rollout
-    if not has_failed_update(workload) or rollout.failed == workload.version or not workload.spec.together:
+    if not has_failed_update(workload) or rollout.failed == workload.version:
         return ""
-    return f"version {rollout.failed} was taken back: {rollout.reason}"
+    return f"version {rollout.failed} was rolled back: {rollout.reason}"
 
 
 def _current_first(cluster: ClusterState, workload_id: str) -> list[AssignmentRecord]:
@@ -230,6 +237,7 @@ def _state_of(node_uid: str, nodes: Mapping[str, NodeRecord]) -> NodeState | Non
 def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> AssignmentView:
     nodes, spec = cluster.nodes, cluster.version(record.workload_id, record.version).spec
     node = nodes.get(record.node_uid)
+    is_current = not is_live(record) or node is None or node.state in HEARD_OF
     return AssignmentView(
         assignment_id=record.assignment_id,
         replica=record.replica,
@@ -238,7 +246,9 @@ def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> Assignm
         node_uid=record.node_uid,
         state=record.state,
         since_ms=record.state_since_ms,
-        reason=_assignment_reason(record, node),
+        reason=record.reason
+        if node is None or is_current
+        else f"last heard of before the node was {node.state.in_words}",
         exit_code=record.exit_code,
         restarts=record.restarts,
         stop=record.stop,
@@ -246,10 +256,6 @@ def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> Assignm
         version=record.version,
         healthy=record.healthy_ms is not None or (None if spec.health is None else False),
         runs=record.runs,
+        cause=cause_of(record) if is_current else NO_CAUSE,
+        exits=record.exits,
     )
-
-
-def _assignment_reason(record: AssignmentRecord, node: NodeRecord | None) -> str:
-    if not is_live(record) or node is None or node.state in (NodeState.READY, NodeState.SUSPECT):
-        return record.reason
-    return f"last heard of before the node was {node.state.in_words}"

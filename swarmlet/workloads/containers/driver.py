@@ -207,7 +207,7 @@ class ContainerDriver:
                 network_of=body["Labels"].get(identity.LABEL_NETWORK_OF, ""),
             )
         )
-        run.image_check = _image_check(job, image)
+        run.image_check, run.is_warning = _image_check(job, image), bool(missed or any(kept))
         try:
             await self._scratch.fill(job, container_id, self.spool_dir)
             await self._give(run, assignment, image, places, grant)

@@ -10,6 +10,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.workloads.containers import exit_states, identity
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.output import Link
@@ -156,13 +157,17 @@ class EndWatcher:
         if run.ended.done():
             return True
         if state is None:
-            run.ended.set_result(Exit(code=255, detail="its container was removed by someone else"))
+            run.ended.set_result(_interrupted("its container was removed by someone else"))
         elif exit_states.has_ended(state):
             outcome = exit_states.read_exit(state, podman=self._engine.podman)
             run.ended.set_result(outcome._replace(unseen=unseen))
         elif run.unsure and state.get("Status") == "created":
-            run.ended.set_result(Exit(code=255, detail="the container engine went away before it started"))
+            run.ended.set_result(_interrupted("the container engine went away before it started"))
         return True
+
+
+def _interrupted(why: str) -> Exit:
+    return Exit(code=255, detail=why, cause=Cause(CauseKind.INTERRUPTED))
 
 
 def _container_of(line: bytes) -> str:

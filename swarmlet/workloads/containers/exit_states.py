@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.text import printable
 from swarmlet.workloads.containers.identity import ENDED
-from swarmlet.workloads.exit_reasons import Exit, from_shell_code
+from swarmlet.workloads.exit_reasons import Exit, Hint, from_shell_code
 from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.resources.grants import HostPath
 
@@ -194,16 +194,17 @@ def needs_root(output: bytes) -> bool:
     return any(_NEEDS_ROOT.search(line) for line in lines)
 
 
-def hint(output: bytes, program: Program | None = None) -> str:
+def hint(output: bytes, program: Program | None = None) -> Hint:
     """Return which right or library a failed program lacked in its container, by its last lines of output."""
-    if lacks := what_lacks(output, "its image"):
+    if (lacks := what_lacks(output, "its image")).text:
         return lacks
     if program is not None and program.lacks_root and needs_root(output):
         command = f"stratoswarm nodes grant {program.node} --allow root"
-        return f"its image expects to begin as root, which this node does not allow: {command}"
+        return Hint(f"its image expects to begin as root, which this node does not allow: {command}")
     for line in reversed(output.decode(errors="replace").splitlines()[-LAST_LINES:]):
         for pattern, why in _WANTED:
             if match := pattern.search(line):
                 paths = (*reversed(_PATH.findall(line[: match.start()])), *_PATH.findall(line[match.end() :]))
-                return f"{printable(paths[0], _SHOWN)}: {why}" if paths else why
-    return ""
+                path = printable(paths[0], _SHOWN) if paths else ""
+                return Hint(f"{path}: {why}" if path else why, path)
+    return Hint()

@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from swarmlet.model.image_stores import is_containerd
-from swarmlet.model.volume_paths import DATA_ELSEWHERE
 from swarmlet.model.workload import Resources, WorkloadSpec
 from swarmlet.workloads.containers.gpus import Ways, read_ways
 
@@ -165,7 +164,8 @@ def missed_volumes(declared: Sequence[str], own: Sequence[str], mounted: Sequenc
     stray = [path for path in own if not any(is_at(path, place) for place in declared)]
     if not unkept or not stray:
         return ""
-    return f"{DATA_ELSEWHERE} {', '.join(unkept)}, which ends with the replica; its volume is at {stray[0]}"
+    places = ", ".join(unkept)
+    return f"its image keeps data in {places}, which ends with the replica; its volume is at {stray[0]}"
 
 
 def loose(facts: EngineFeatures) -> str:

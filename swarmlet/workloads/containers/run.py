@@ -55,7 +55,7 @@ class ContainerRun:
         network_of: str = "",
     ) -> None:
         self.container_id = container_id
-        self.note = note
+        self.note, self.is_warning = note, False
         #: The container whose network it has: it ends with that one, as it could reach nothing afterwards.
         self.network_of = network_of
         self.port = port
@@ -89,12 +89,12 @@ class ContainerRun:
             self.output.cancel()
         unstarted = self.unstarted() if outcome.code in exit_states.UNSTARTED_CODES else None
         if unstarted is not None:
-            return outcome._replace(unstarted=str(await self.true_cause(unstarted)))
+            return outcome.never_ran(await self.true_cause(unstarted))
         if outcome.success:
             return outcome
         output = self._last_output()
         if self._is_new() and exit_states.was_taken_for_script(output) and (foreign := await self._foreign()):
-            return outcome._replace(unstarted=str(foreign))
+            return outcome.never_ran(foreign)
         if self.lacked_root is not None and self._is_new() and exit_states.needs_root(output):
             await self.lacked_root()
         return outcome._replace(hint=exit_states.hint(output, self._program))

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import logging
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.spec import HealthCheck
@@ -28,6 +28,9 @@ _OUTPUT_BYTES = 4096
 #: Seconds for reading that rest.
 _REST_S = 1.0
 
+#: Gets the reason of a failed check, and the last line that its command printed.
+Fails = Callable[[str, str], Awaitable[None]]
+
 
 async def watch(  # noqa: PLR0913 - one function for each outcome
     run: Run,
@@ -35,8 +38,8 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
     *,
     well: bool,
     is_well: Callable[[], None],
-    unwell: Callable[[str], None],
-    given_up: Callable[[str], None],
+    unwell: Fails,
+    given_up: Fails,
 ) -> None:
     """Check a replica until it is given up, or for ever if the check only tells.
 
@@ -45,8 +48,8 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
         check: The health check; its ``ready`` runs beside it, and then says alone whether it is healthy.
         well: Whether the replica was healthy when the previous agent checked.
         is_well: Called at the first good answer, and at the first one after ``unwell``.
-        unwell: Called with the reason when a check fails that only tells.
-        given_up: Called with the reason when another check fails.
+        unwell: Called when a check fails that only tells.
+        given_up: Called when another check fails.
     """
     if not check.ready:
         await _watch(run, check, is_well, unwell if check.only_tells else given_up, well=well)
@@ -58,7 +61,7 @@ async def watch(  # noqa: PLR0913 - one function for each outcome
 
 
 async def _watch(
-    run: Run, check: HealthCheck, is_well: Callable[[], None], fails: Callable[[str], None], *, well: bool
+    run: Run, check: HealthCheck, is_well: Callable[[], None], fails: Fails, *, well: bool
 ) -> None:
     clock = asyncio.get_running_loop().time
     state = rules.Health(since=clock(), well=well)
@@ -67,27 +70,30 @@ async def _watch(
         problem = await check_once(run, check)
         if problem is None:
             continue
-        earlier, state = state, rules.judged(check, state, problem, clock())
+        earlier, state = state, rules.judged(check, state, problem.text, clock())
         if state.well and not earlier.well:
             is_well()
-        reason = rules.reason_to_give_up(check, state, problem)
+        reason = rules.reason_to_give_up(check, state, problem.text)
         if reason is None:
             continue
         if not check.only_tells:
-            fails(reason)
+            await fails(reason, problem.output)
             return
         if earlier.bad < check.retries:
-            fails(reason)
+            await fails(reason, problem.output)
 
 
-async def check_once(run: Run, check: HealthCheck) -> str | None:
-    """Check once; return the problem in words, or an empty text.
+async def check_once(run: Run, check: HealthCheck) -> rules.Problem | None:
+    """Check once, and return what is wrong.
 
     Return ``None`` when the container engine is unavailable or the replica was paused: none ends for that.
     """
-    port, began = check.port or run.port, asyncio.get_running_loop().time()
+    port, began, output = check.port or run.port, asyncio.get_running_loop().time(), ""
     try:
-        problem = await _answer(run, check, port)
+        if check.command:
+            problem, output = await _result(run, check)
+        else:
+            problem = await _answer(run, check, port)
     except TimeoutError:
         problem = f"did not answer within {check.timeout_s:g} s"
     except SwarmletError as failure:
@@ -103,15 +109,17 @@ async def check_once(run: Run, check: HealthCheck) -> str | None:
         problem = f"could not be asked: {type(fault).__name__}"
     if problem and run.paused_until >= began:
         return None
-    return problem and f"{rules.asked(check, port)} {problem}"
+    return rules.Problem(problem and f"{rules.asked(check, port)} {problem}", output)
+
+
+async def _result(run: Run, check: HealthCheck) -> rules.Problem:
+    output = LogBuffer(_OUTPUT_BYTES)
+    async with asyncio.timeout(check.timeout_s):
+        outcome = await run.try_inside(check.command, output)
+    return rules.command_wrong(outcome, output.data())
 
 
 async def _answer(run: Run, check: HealthCheck, port: int | None) -> str:
-    if check.command:
-        output = LogBuffer(_OUTPUT_BYTES)
-        async with asyncio.timeout(check.timeout_s):
-            outcome = await run.try_inside(check.command, output)
-        return rules.command_wrong(outcome, output.data())
     if port is None:
         return "cannot be asked: it has no port"
     address = await run.address(port)

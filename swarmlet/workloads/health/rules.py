@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.spec import HealthCheck
 from swarmlet.model.text import printable
 from swarmlet.workloads.exit_reasons import Exit, describe
@@ -28,6 +29,13 @@ _SHOWN: Final = 100
 
 #: The first line of an answer (RFC 9112, 4).
 _STATUS: Final = re.compile(rb"HTTP/\d\.\d (\d{3})(?: [^\r\n]*)?\r?\n")
+
+
+class Problem(NamedTuple):
+    """What is wrong with an answer, and the last line that a command printed; both empty for a good one."""
+
+    text: str = ""
+    output: str = ""
 
 
 class Health(NamedTuple):
@@ -106,10 +114,15 @@ def http_wrong(first_line: bytes) -> str:
     return "" if 200 <= int(match[1]) < 400 else f"answered {int(match[1])}"
 
 
-def command_wrong(outcome: Exit, output: bytes) -> str:
-    """Return the problem of an ended command, with its last line of output; empty with exit code 0."""
+def command_wrong(outcome: Exit, output: bytes) -> Problem:
+    """Return the problem of an ended command, with its last line of output; none with exit code 0."""
     if outcome.success:
-        return ""
+        return Problem()
     lines = [line for line in output.decode(errors="replace").splitlines() if line.strip()]
-    last_line = f": {printable(lines[-1].strip(), _SHOWN)}" if lines else ""
-    return f"ended with {describe(outcome)}{last_line}"
+    return Problem(f"ended with {describe(outcome)}", lines[-1].strip()[: 4 * _SHOWN] if lines else "")
+
+
+def with_output(reason: str, output: str) -> tuple[str, Cause]:
+    """Return the reason and the cause of a failed check; ``output`` must be free of secrets."""
+    shown = printable(output, _SHOWN)
+    return f"{reason}: {shown}" if shown else reason, Cause(CauseKind.CHECK_FAILED, output=shown)

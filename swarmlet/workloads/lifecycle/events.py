@@ -9,6 +9,7 @@ import enum
 
 import msgspec
 
+from swarmlet.model.causes import NO_CAUSE, Cause
 from swarmlet.model.spec import Schedule, StartOrder
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.exit_reasons import Exit
@@ -35,6 +36,7 @@ class Hold(Event, frozen=True):
     """The replica cannot begin yet; ``reason`` is a sentence."""
 
     reason: str
+    cause: Cause = NO_CAUSE
 
 
 class Begin(Event, frozen=True):
@@ -49,6 +51,7 @@ class Refuse(Event, frozen=True):
     """This node can never run the replica."""
 
     reason: str
+    cause: Cause = NO_CAUSE
 
 
 class StopAsked(Event, frozen=True):
@@ -56,6 +59,7 @@ class StopAsked(Event, frozen=True):
 
     reason: str
     failed: bool = False
+    cause: Cause = NO_CAUSE
 
 
 class Dropped(Event, frozen=True):
@@ -114,6 +118,7 @@ class Started(Attempted, frozen=True):
     """The replica runs. ``note`` names a setting that was not applied (a limit without kernel support)."""
 
     note: str = ""
+    cause: Cause = NO_CAUSE
 
 
 class Failed(Attempted, frozen=True):
@@ -126,6 +131,7 @@ class Failed(Attempted, frozen=True):
     reason: str
     passing: bool = False
     waits: bool = False
+    cause: Cause = NO_CAUSE
 
 
 class Exited(Attempted, frozen=True):
@@ -141,12 +147,14 @@ class Healthy(Attempted, frozen=True):
     """
 
     note: str = ""
+    cause: Cause = NO_CAUSE
 
 
 class Unhealthy(Attempted, frozen=True):
     """The replica runs and fails its health check, which only tells: the replica runs on."""
 
     reason: str
+    cause: Cause = NO_CAUSE
 
 
 class Remarked(Attempted, frozen=True):
@@ -156,9 +164,10 @@ class Remarked(Attempted, frozen=True):
 
 
 class GivenUp(Attempted, frozen=True):
-    """The replica runs but fails its health check: this node ends the run as failed."""
+    """The replica fails its health check, or has lost something that it needs: this node ends the run."""
 
     reason: str
+    cause: Cause = NO_CAUSE
 
 
 class Overdue(Attempted, frozen=True):
@@ -181,6 +190,7 @@ class Adopted(Attempted, frozen=True):
     """The replica was found running (or just ended) from before this agent."""
 
     note: str = ""
+    cause: Cause = NO_CAUSE
 
 
 class NotFound(Attempted, frozen=True):

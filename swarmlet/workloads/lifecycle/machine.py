@@ -25,16 +25,17 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
 from swarmlet.model.workload import Assignment, RestartPolicy, stays_failed
-from swarmlet.workloads.exit_reasons import describe, shell_code, span
+from swarmlet.workloads.exit_reasons import cause_of_exit, describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after, was_interrupted
-from swarmlet.workloads.lifecycle.transitions import LAPSED, Step
+from swarmlet.workloads.lifecycle.transitions import INTERRUPTED, LAPSED, Step
 
 #: Seconds within which the agent learns that an adopted container has ended.
 HEARD_S = 10.0
@@ -221,7 +222,7 @@ def _is_scheduled(replica: Replica) -> bool:
 def _hold(replica: Replica, event: ev.Hold, now: Now) -> Step:
     fresh = replica.state is AssignmentState.ASSIGNED
     state = AssignmentState.ASSIGNED if fresh else AssignmentState.PREPARING
-    return transitions.observed(replica, now, state, event.reason)
+    return transitions.observed(replica, now, state, event.reason, event.cause)
 
 
 def _begin(replica: Replica, _event: ev.Begin, now: Now) -> Step:
@@ -235,7 +236,7 @@ def _begin(replica: Replica, _event: ev.Begin, now: Now) -> Step:
 
 
 def _refuse(replica: Replica, event: ev.Refuse, now: Now) -> Step:
-    return transitions.end(replica, now, AssignmentState.FAILED, event.reason)
+    return transitions.end(replica, now, _failure(event.reason, event.cause))
 
 
 def _coming(replica: Replica, event: ev.Coming, now: Now) -> Step:
@@ -266,16 +267,16 @@ def _started(replica: Replica, event: ev.Started | ev.Adopted, now: Now) -> Step
     goes_on = isinstance(event, ev.Adopted) or replica.assignment.spec.before  # a run begins with its steps
     is_older = goes_on and 0 < replica.started < now.boot
     started = replica.started if is_older else now.boot
-    running = replace(replica, phase=Phase.RUNNING, started=started, obstacle="")
+    running = replace(replica, phase=Phase.RUNNING, started=started, obstacle="", obstacle_cause=NO_CAUSE)
     if running.ending or running.suspended or running.failing:
         return transitions.terminate(running, now)
     if running.step:
-        reason = f"{_step_name(running)} runs"
-        after, actions = transitions.observed(running, now, AssignmentState.PREPARING, reason)
+        reason, cause = f"{_step_name(running)} runs", Cause(CauseKind.STEP_RUNS, step=running.step)
+        after, actions = transitions.observed(running, now, AssignmentState.PREPARING, reason, cause)
         return after, (*actions, *_deadline(after, now))
     # An adopted container keeps the health that it had before this agent.
     after, actions = transitions.observed(
-        running, now, AssignmentState.RUNNING, event.note, healthy_ms=replica.healthy_ms
+        running, now, AssignmentState.RUNNING, event.note, event.cause, healthy_ms=replica.healthy_ms
     )
     return after, (*actions, *_deadline(after, now))
 
@@ -291,23 +292,23 @@ def _deadline(replica: Replica, now: Now) -> tuple[ev.Action, ...]:
 
 
 def _healthy(replica: Replica, event: ev.Healthy, now: Now) -> Step:
-    return _judged(replica, now, event.note, replica.healthy_ms or now.ms)
+    return _judged(replica, now, event.note, event.cause, replica.healthy_ms or now.ms)
 
 
 def _unhealthy(replica: Replica, event: ev.Unhealthy, now: Now) -> Step:
-    return _judged(replica, now, event.reason, None)
+    return _judged(replica, now, event.reason, event.cause, None)
 
 
 def _remarked(replica: Replica, event: ev.Remarked, now: Now) -> Step:
-    return _judged(replica, now, event.reason, replica.healthy_ms)
+    return _judged(replica, now, event.reason, NO_CAUSE, replica.healthy_ms)
 
 
-def _judged(replica: Replica, now: Now, reason: str, healthy_ms: int | None) -> Step:
+def _judged(replica: Replica, now: Now, reason: str, cause: Cause, healthy_ms: int | None) -> Step:
     """Record since when a running replica is healthy, or why it is not; a step has no health."""
     if replica.phase is not Phase.RUNNING or replica.step:
         return replica, ()
     after, actions = transitions.observed(
-        replica, now, AssignmentState.RUNNING, reason, healthy_ms=healthy_ms
+        replica, now, AssignmentState.RUNNING, reason, cause, healthy_ms=healthy_ms
     )
     # A container outlives this agent, and the next agent needs its health.
     outlives = bool(actions) and replica.assignment.spec.kind.outlives_agent
@@ -317,14 +318,16 @@ def _judged(replica: Replica, now: Now, reason: str, healthy_ms: int | None) -> 
 def _given_up(replica: Replica, event: ev.GivenUp, now: Now) -> Step:
     if replica.phase is not Phase.RUNNING:
         return replica, ()
-    after, actions = transitions.terminate(replace(replica, failing=event.reason), now)
+    failing = replace(replica, failing=event.reason, failing_cause=event.cause)
+    after, actions = transitions.terminate(failing, now)
     # On disk before the report: the next agent has to continue to end the replica.
     return after, transitions.journal_first(actions)
 
 
 def _overdue(replica: Replica, event: ev.Overdue, now: Now) -> Step:
     longest = span(replica.assignment.spec.deadline_s or 0)
-    return _given_up(replica, ev.GivenUp(event.attempt, f"took longer than {longest}"), now)
+    overdue = ev.GivenUp(event.attempt, f"took longer than {longest}", Cause(CauseKind.OVER_LIMIT))
+    return _given_up(replica, overdue, now)
 
 
 #: A task waits a minute with a fault of this node, in which another node takes it.
@@ -339,69 +342,65 @@ def _failed(replica: Replica, event: ev.Failed, now: Now) -> Step:
     # A replica that ran here before is not given up because an engine starts late after a boot.
     patient = replica.recovered or replica.assignment.spec.restart is not RestartPolicy.NEVER
     patient |= stays_failed(replica.assignment.spec)
-    patient |= event.reason.startswith(NODE_FAULTS) and replica.failures < _TRIES_UNTIL_MOVED
-    reason = _with_step(replica, event.reason)
+    patient |= event.cause.code in NODE_FAULTS and replica.failures < _TRIES_UNTIL_MOVED
+    failure = _unstarted(replica, event.reason, event.cause)
     more = replica.failed < replica.assignment.spec.retries
     if event.waits or (event.passing and (patient or more)):
         failed = replica.failed + int(more and not event.waits)
-        return transitions.back_off(replace(replica, obstacle=reason, failed=failed), now, reason)
-    return _end_run(replica, now, reason)
+        hindered = replace(replica, obstacle=failure.reason, obstacle_cause=failure.cause, failed=failed)
+        return transitions.back_off(hindered, now, failure.reason, failure.cause)
+    return _end_run(replica, now, failure)
 
 
-def _with_step(replica: Replica, reason: str) -> str:
-    """Add the step to why it could not start; the coordinator reads the code with which a reason begins."""
-    return f"{reason}; in {_step_name(replica)}" if replica.step else reason
+def _failure(reason: str, cause: Cause) -> Ending:
+    return Ending(AssignmentState.FAILED, reason, cause)
+
+
+def _unstarted(replica: Replica, reason: str, cause: Cause) -> Ending:
+    """Return the failure of a start. Older coordinators read the code with which a reason begins."""
+    reason = f"{reason}; in {_step_name(replica)}" if replica.step else reason
+    return _failure(reason, replace(cause, kind=CauseKind.ERROR, step=replica.step))
 
 
 def _exited(replica: Replica, event: ev.Exited, now: Now) -> Step:
     if replica.ending or replica.suspended:
         if replica.ending is None and _is_scheduled(replica):
-            return _end_run(replica, now, "stopped because this node lost contact with the cluster")
+            why = "stopped because this node lost contact with the cluster"
+            return _end_run(replica, now, _failure(why, INTERRUPTED))
         if replica.ending is None:
             return transitions.wait(replica, now, LAPSED)
         if replica.phase is Phase.KILLING:
-            ending = Ending(
-                replica.ending.state, f"{replica.ending.reason}; it did not end in time and was killed"
-            )
-            replica = replace(replica, ending=ending)
+            why = f"{replica.ending.reason}; it did not end in time and was killed"
+            replica = replace(replica, ending=replace(replica.ending, reason=why))
         return transitions.end_as_asked(replica, now, event.exit)
+    cause = replica.failing_cause if replica.failing else cause_of_exit(event.exit)
     if event.exit.unstarted:
-        return _end_run(replica, now, _with_step(replica, event.exit.unstarted))
-    why, code = replica.failing or describe(event.exit), shell_code(event.exit)
-    success = event.exit.success and not replica.failing
+        return _end_run(replica, now, _unstarted(replica, event.exit.unstarted, cause))
+    why, success = replica.failing or describe(event.exit), event.exit.success and not replica.failing
     if replica.step:
         if success:
             return _start_step(replica, replica.step + 1)
-        why = f"{_step_name(replica)} failed: {why}"
-    return _over(replica, now, why, success=success, exit_code=code, unseen=event.exit.unseen)
+        why, cause = f"{_step_name(replica)} failed: {why}", replace(cause, step=replica.step)
+    ending = Ending(AssignmentState.SUCCEEDED if success else AssignmentState.FAILED, why, cause)
+    return _over(replica, now, ending, exit_code=shell_code(event.exit), unseen=event.exit.unseen)
 
 
-def _over(  # noqa: PLR0913 - what is known of the run
-    replica: Replica,
-    now: Now,
-    why: str,
-    *,
-    success: bool = False,
-    exit_code: int | None = None,
-    unseen: bool = False,
+def _over(
+    replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None, unseen: bool = False
 ) -> Step:
     """Continue after a run that nobody asked to end: start another run, or end."""
-    spec = replica.assignment.spec
+    spec, success = replica.assignment.spec, ending.state is AssignmentState.SUCCEEDED
     returns = stays_failed(spec) and was_interrupted(replica, now, exit_code, unseen=unseen)
     if returns or restarts_after(spec, success=success, failed=replica.failed, unseen=unseen):
         again = replace(replica, failed=replica.failed + int(not success))
-        return transitions.back_off(again, now, why, exit_code=exit_code)
-    return _end_run(replica, now, why, success=success, exit_code=exit_code)
+        return transitions.back_off(again, now, ending.reason, ending.cause, exit_code=exit_code)
+    return _end_run(replica, now, ending, exit_code=exit_code)
 
 
-def _end_run(
-    replica: Replica, now: Now, why: str, *, success: bool = False, exit_code: int | None = None
-) -> Step:
+def _end_run(replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None) -> Step:
     """End the replica for good, or rest until the next run of its schedule."""
-    if _is_scheduled(replica):
-        return schedule_runs.over(replica, now, why, success=success, exit_code=exit_code)
-    state = AssignmentState.SUCCEEDED if success else AssignmentState.FAILED
-    return transitions.end(replica, now, state, why, exit_code=exit_code)
+    end = schedule_runs.over if _is_scheduled(replica) else transitions.end
+    return end(replica, now, ending, exit_code=exit_code)
 
 
 def _restart_due(replica: Replica, _event: ev.RestartDue, now: Now) -> Step:
@@ -425,7 +424,7 @@ def _after_lost_run(replica: Replica, now: Now) -> Step:
     if replica.ending:
         return transitions.end_as_asked(replica, now)
     if replica.failing:
-        return _over(replica, now, replica.failing)
+        return _over(replica, now, _failure(replica.failing, replica.failing_cause))
     if _is_scheduled(replica) and not _is_between_runs(replica):
         return _over(transitions.lost(replica), now, schedule_runs.CUT_OFF)
     return transitions.lost(replica), ()
@@ -452,7 +451,9 @@ def _stop(replica: Replica, now: Now, ending: Ending) -> Step:
             after, actions = transitions.terminate(stopping, now)
             return after, (*actions, ev.Journal())
         case Phase.STARTING | Phase.ADOPTING | Phase.STOPPING | Phase.KILLING:
-            after, actions = transitions.observed(stopping, now, AssignmentState.STOPPING, ending.reason)
+            after, actions = transitions.observed(
+                stopping, now, AssignmentState.STOPPING, ending.reason, ending.cause
+            )
             return after, (*actions, ev.Journal())
         case _:
             after, actions = transitions.end_as_asked(stopping, now)
@@ -461,9 +462,10 @@ def _stop(replica: Replica, now: Now, ending: Ending) -> Step:
 
 def _stop_asked(replica: Replica, event: ev.StopAsked, now: Now) -> Step:
     if event.failed and _is_scheduled(replica) and replica.phase is Phase.RUNNING:
-        return _given_up(replica, ev.GivenUp(replica.attempt, event.reason), now)  # later runs follow
+        # Later runs follow.
+        return _given_up(replica, ev.GivenUp(replica.attempt, event.reason, event.cause), now)
     state = AssignmentState.FAILED if event.failed else AssignmentState.STOPPED
-    return _stop(replica, now, Ending(state, event.reason))
+    return _stop(replica, now, Ending(state, event.reason, event.cause))
 
 
 def _dropped(replica: Replica, event: ev.Dropped, now: Now) -> Step:

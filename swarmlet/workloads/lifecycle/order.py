@@ -10,8 +10,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from swarmlet.model.spec import CHECK_FAILED, CHECK_PENDING, Condition, StartOrder
+from swarmlet.model.causes import UNHEALTHY, Cause, CauseKind, cause_of
+from swarmlet.model.spec import Condition, StartOrder
 from swarmlet.model.states import AssignmentState
+from swarmlet.workloads.lifecycle.events import Hold
 from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
 #: Quick ends in a row after which a replica counts as started in its pauses too.
@@ -43,19 +45,19 @@ class Order:
         others = self._by_name.get((spec.app, name), ())
         return [other for other in others if name != spec.sidecar_of or other.assignment.replica == number]
 
-    def why_waiting(self, replica: Replica) -> str | None:
+    def why_waiting(self, replica: Replica) -> Hold | None:
         """Return why a replica may not start yet; ``None`` when it may."""
         order = replica.assignment.order or StartOrder()
         is_first = replica.state is AssignmentState.ASSIGNED
         for name, condition in _conditions(replica).items():
             others = [other for other in self._named(replica, name) if not other.leaving]
             if is_first and name not in order.inherited:
-                reason = None if name in order.met else _missing(name, condition, _current(others))
+                hold = None if name in order.met else _missing(name, condition, _current(others))
             else:
                 coming = [other for other in others if _is_coming(other, condition)]
-                reason = _missing(name, condition, coming) if coming else None
-            if reason:
-                return reason
+                hold = _missing(name, condition, coming) if coming else None
+            if hold:
+                return hold
         return None
 
     def may_stop(self, replica: Replica) -> bool:
@@ -93,7 +95,7 @@ def _is_live(replica: Replica) -> bool:
 def _is_coming(replica: Replica, condition: Condition) -> bool:
     """Return whether a later start waits for a replica; a task that has not begun is of the next version."""
     is_next = condition is Condition.SUCCEEDED and replica.state is AssignmentState.ASSIGNED
-    return _is_live(replica) and not is_next and not replica.reason.startswith(CHECK_FAILED)
+    return _is_live(replica) and not is_next and cause_of(replica).kind != CauseKind.CHECK_FAILED
 
 
 def _current(replicas: Sequence[Replica]) -> list[Replica]:
@@ -108,10 +110,11 @@ def _current(replicas: Sequence[Replica]) -> list[Replica]:
     return [replica for replica in lanes.values() if replica.ending is None]
 
 
-def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> str | None:
-    """Return what a workload has not reached yet, in words."""
+def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> Hold | None:
+    """Return what a workload has not reached yet."""
+    waiting = Cause(CauseKind.WAITING, fields={"name": name})
     if not replicas:
-        return f"waits for {name}, which is not here yet"
+        return Hold(f"waits for {name}, which is not here yet", waiting)
     if condition is Condition.SUCCEEDED:
         is_met, goal = all(item.state is AssignmentState.SUCCEEDED for item in replicas), "has ended well"
     elif condition is Condition.HEALTHY:
@@ -121,7 +124,10 @@ def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> st
     if is_met:
         return None
     failed = next((item for item in replicas if item.state is AssignmentState.FAILED), None)
-    return f"waits for {name}, which failed: {failed.reason}" if failed else f"waits until {name} {goal}"
+    if failed is None:
+        return Hold(f"waits until {name} {goal}", waiting)
+    blocked = Cause(CauseKind.BLOCKED, fields={"name": name}, output=cause_of(failed).output)
+    return Hold(f"waits for {name}, which failed: {failed.reason}", blocked)
 
 
 def _is_up(replica: Replica) -> bool:
@@ -136,7 +142,7 @@ def _has_started(replica: Replica) -> bool:
 
 
 def _is_healthy(replica: Replica) -> bool:
-    has_check = replica.assignment.spec.health is not None or replica.reason.startswith(CHECK_PENDING)
+    has_check = replica.assignment.spec.health is not None or cause_of(replica).kind in UNHEALTHY
     return _is_up(replica) and (replica.healthy_ms is not None or not has_check)
 
 

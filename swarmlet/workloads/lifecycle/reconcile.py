@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
+from swarmlet.model.causes import of_error
 from swarmlet.model.resource_shares import counted
 from swarmlet.model.workload import Assignment, OnPartition, Resources, WorkloadSpec, files_of
 from swarmlet.workloads.lifecycle import events as ev
@@ -178,7 +179,7 @@ def gate(
     spec = replica.assignment.spec
     refused: SwarmletError | None = refusal(spec.resources, limits) or files_refusal(files_of(spec), limits)
     if refused is not None:
-        return ev.Refuse(str(refused))
+        return ev.Refuse(str(refused), of_error(refused))
     if spec.schedule is not None and not replica.rota.due:
         return ev.Rest()
     if spec.on_partition is OnPartition.STOP and not confirmed:

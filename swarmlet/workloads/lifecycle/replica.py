@@ -6,7 +6,9 @@ import enum
 from typing import NamedTuple
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
+from swarmlet.model.causes import NO_CAUSE, Cause
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Observation
@@ -53,11 +55,12 @@ class Key(NamedTuple):
     epoch: int
 
 
-class Ending(msgspec.Struct, frozen=True):
+class Ending(msgspec.Struct, frozen=True, omit_defaults=True):
     """The final state and reason to report for a replica that is being stopped."""
 
     state: AssignmentState
     reason: str
+    cause: Cause = NO_CAUSE
 
 
 class Rota(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -97,6 +100,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         rota: The replica's progress in its schedule, if it has one.
         step: The number of the step that starts or runs in place of the program, from 1; else 0.
         outlasts: The replica is stopping, and gets its signal after those that depend on it have ended.
+        cause: The cause of ``reason``; ``obstacle_cause`` and ``failing_cause`` are those of the other two.
     """
 
     assignment: Assignment
@@ -123,6 +127,9 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     rota: Rota = Rota()
     step: int = 0
     outlasts: bool = False
+    cause: Cause | UnsetType = UNSET
+    obstacle_cause: Cause = NO_CAUSE
+    failing_cause: Cause = NO_CAUSE
 
     @property
     def key(self) -> Key:
@@ -147,4 +154,5 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
             restarts=self.restarts,
             healthy_ms=self.healthy_ms,
             runs=self.rota.runs,
+            cause=self.cause,
         )

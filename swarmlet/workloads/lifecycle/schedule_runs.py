@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from swarmlet.model.causes import Cause, CauseKind, without_output
 from swarmlet.model.cron import last_run, next_run, run_name
 from swarmlet.model.runs import Ran, last_runs
 from swarmlet.model.spec import Overlap, Schedule
 from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.lifecycle import events as ev
-from swarmlet.workloads.lifecycle.replica import Now, Phase, Replica, Rota
+from swarmlet.workloads.lifecycle.replica import Ending, Now, Phase, Replica, Rota
 from swarmlet.workloads.lifecycle.transitions import Step, counted, journal_first, observed
 
 #: The greatest age in seconds at which a missed run is made up for. Of several missed runs only the last one
@@ -29,7 +30,9 @@ _REASON = 100
 #: Phases in which nothing of a run can have begun.
 IDLE: frozenset[Phase] = frozenset({Phase.WAITING, Phase.PREPARING, Phase.BACKING_OFF, Phase.RESTING})
 
-CUT_OFF = "it ended with its agent, and nobody saw how"
+CUT_OFF = Ending(
+    AssignmentState.FAILED, "it ended with its agent, and nobody saw how", Cause(CauseKind.INTERRUPTED)
+)
 
 
 def start_due(replica: Replica, now: Now) -> Step:
@@ -72,14 +75,15 @@ def begin(replica: Replica, now: Now) -> Replica | None:
     return replace(replica, rota=replace(rota, seen=max(rota.seen, due), due=due))
 
 
-def over(replica: Replica, now: Now, why: str, *, success: bool, exit_code: int | None = None) -> Step:
+def over(replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None) -> Step:
     """Continue after a run that is not tried again."""
-    schedule, rota = _schedule(replica), replica.rota
+    schedule, rota, why = _schedule(replica), replica.rota, without_output(ending.reason, ending.cause)
+    success = ending.state is AssignmentState.SUCCEEDED
     last = f"the last {'succeeded' if success else f'failed: {why}'}"
     runs = (*rota.runs, Ran(rota.due, now.ms, why[:_REASON], exit_code, failed=not success))
     skipped = None
     # A run that ended with its agent blocked no other run: a run that was missed since is made up for.
-    if schedule.overlap is Overlap.SKIP and why != CUT_OFF:
+    if schedule.overlap is Overlap.SKIP and ending.cause is not CUT_OFF.cause:
         skipped = last_run(schedule, rota.seen, now.ms // 1000)
     if skipped is not None:
         last = f"{last}; that of {run_name(skipped)} was left out, as it still ran"

@@ -5,8 +5,10 @@
 
 from __future__ import annotations
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import OnPartition
 from swarmlet.workloads.exit_reasons import Exit, shell_code
@@ -20,6 +22,7 @@ LAPSE_GRACE_S = 2.0
 GRACE_MAX_S = 600.0
 
 LAPSED = "stopped because this node lost contact with the cluster; starts again once the cluster confirms it"
+INTERRUPTED = Cause(CauseKind.INTERRUPTED)
 
 Step = tuple[Replica, tuple[ev.Action, ...]]
 
@@ -29,6 +32,7 @@ def observed(  # noqa: PLR0913 - the fields of an observation
     now: Now,
     state: AssignmentState,
     reason: str = "",
+    cause: Cause = NO_CAUSE,
     *,
     exit_code: int | None = None,
     healthy_ms: int | None = None,
@@ -45,6 +49,7 @@ def observed(  # noqa: PLR0913 - the fields of an observation
         state=state,
         since_ms=since,
         reason=reason,
+        cause=cause if reason else UNSET,
         exit_code=exit_code,
         healthy_ms=healthy_ms,
     )
@@ -80,14 +85,12 @@ def journal_first(actions: tuple[ev.Action, ...]) -> tuple[ev.Action, ...]:
     return (ev.Journal(), *(action for action in actions if not isinstance(action, ev.Journal)))
 
 
-def end(
-    replica: Replica, now: Now, state: AssignmentState, reason: str, *, exit_code: int | None = None
-) -> Step:
+def end(replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None) -> Step:
     """End the replica for good: write it to disk, then report the end, then clean up."""
     ended = replace(replica, phase=Phase.ENDED, attempt=replica.attempt + 1, suspended=False)
     # A journalled end must be reported even when a crash cut off the report: rule 4 holds since it is on
     # disk.
-    after, actions = observed(ended, now, state, reason, exit_code=exit_code)
+    after, actions = observed(ended, now, ending.state, ending.reason, ending.cause, exit_code=exit_code)
     return after, (*journal_first(actions), ev.Remove() if replica.leaving else ev.Clean())
 
 
@@ -95,7 +98,7 @@ def end_as_asked(replica: Replica, now: Now, outcome: Exit | None = None) -> Ste
     """End the replica for good, with the reason of the request to end it."""
     ending = replica.ending or Ending(AssignmentState.STOPPED, "stopped")
     code = None if outcome is None else shell_code(outcome)
-    return end(replica, now, ending.state, ending.reason, exit_code=code)
+    return end(replica, now, ending, exit_code=code)
 
 
 def wait(replica: Replica, now: Now, reason: str) -> Step:
@@ -103,11 +106,11 @@ def wait(replica: Replica, now: Now, reason: str) -> Step:
     idle = replace(
         counted(replica), phase=Phase.WAITING, attempt=replica.attempt + 1, suspended=False, failing=""
     )
-    after, actions = observed(idle, now, AssignmentState.PREPARING, reason)
+    after, actions = observed(idle, now, AssignmentState.PREPARING, reason, INTERRUPTED)
     return after, journal_first(actions)
 
 
-def back_off(replica: Replica, now: Now, why: str, *, exit_code: int | None = None) -> Step:
+def back_off(replica: Replica, now: Now, why: str, cause: Cause, *, exit_code: int | None = None) -> Step:
     """Start the replica again after a pause, which grows with each quick end."""
     quick = replica.started == 0.0 or now.boot - replica.started < STEADY_S
     failures = replica.failures if quick else 0
@@ -120,17 +123,19 @@ def back_off(replica: Replica, now: Now, why: str, *, exit_code: int | None = No
         started=0.0,
         failing="",
     )
-    again = "is tried again" if paused.obstacle else "starts again"
-    reason = f"{why}; {again} in {max(1, round(delay))} s"
-    after, actions = observed(paused, now, AssignmentState.PREPARING, reason, exit_code=exit_code)
+    cause = replace(cause, retry_s=max(1, round(delay)))
+    reason = why + cause.retry_text
+    after, actions = observed(paused, now, AssignmentState.PREPARING, reason, cause, exit_code=exit_code)
     return after, (ev.SetTimer(ev.Timer.RESTART, after.attempt, delay), *journal_first(actions))
 
 
 def terminate(replica: Replica, now: Now) -> Step:
     """Ask a running replica to end within its grace; in an application it waits for its turn."""
-    reason = replica.ending.reason if replica.ending else replica.failing or LAPSED
+    reason, cause = (replica.failing, replica.failing_cause) if replica.failing else (LAPSED, INTERRUPTED)
+    if replica.ending:
+        reason, cause = replica.ending.reason, replica.ending.cause
     stopping, actions = observed(
-        replace(replica, phase=Phase.STOPPING), now, AssignmentState.STOPPING, reason
+        replace(replica, phase=Phase.STOPPING), now, AssignmentState.STOPPING, reason, cause
     )
     if replica.ending and replica.assignment.spec.together and not replica.suspended:
         return replace(stopping, outlasts=True), actions
@@ -151,8 +156,9 @@ def prepare(replica: Replica, now: Now) -> Step:
     """Begin a new attempt."""
     ready = replace(replica, phase=Phase.PREPARING, attempt=replica.attempt + 1)
     # A registry that does not answer is given up after minutes only: the reason stays visible meanwhile.
-    reason = f"{replica.obstacle}; is being tried again" if replica.obstacle else ""
-    after, actions = observed(ready, now, AssignmentState.PREPARING, reason)
+    cause = replace(replica.obstacle_cause, retry_s=0) if replica.obstacle else NO_CAUSE
+    reason = replica.obstacle and replica.obstacle + cause.retry_text
+    after, actions = observed(ready, now, AssignmentState.PREPARING, reason, cause)
     return after, (*actions, ev.Prepare(after.attempt))
 
 

@@ -32,7 +32,7 @@ from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Environment, Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable_paths import Readable
-from swarmlet.workloads.processes.run import MOST_PROCESSES, Hint, ProcessRun
+from swarmlet.workloads.processes.run import MOST_PROCESSES, FindHint, ProcessRun
 from swarmlet.workloads.processes.user_names import PREFIX, RECORDS, UserNames, account_files, own_name
 from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
 from swarmlet.workloads.resources.grants import Grant, ResourceProviders
@@ -240,7 +240,7 @@ class ProcessDriver:
 
     def _begin(
         self, name: str, command: list[str], env: dict[str, str], directory: str, *more: Any, **bounds: Any
-    ) -> tuple[_native.Process, Hint | None, _Spawn]:
+    ) -> tuple[_native.Process, FindHint | None, _Spawn]:
         """Start a command as :meth:`_spawn`, in its directory, which is created if it is missing."""
         if name not in self.uids:
             bounds["uid"] = bounds["gid"] = self._make(name)
@@ -254,7 +254,7 @@ class ProcessDriver:
         extra_paths: Sequence[str],
         hidden: Collection[str],
         **bounds: Any,
-    ) -> tuple[_native.Process, Hint | None, _Spawn]:
+    ) -> tuple[_native.Process, FindHint | None, _Spawn]:
         """Start a command that may read its usual files and those in ``extra_paths``.
 
         No explanation shows the values of the variables in ``hidden``.

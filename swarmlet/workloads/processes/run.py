@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from swarmlet import _native
 from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
-from swarmlet.workloads.exit_reasons import Exit
+from swarmlet.workloads.exit_reasons import Exit, Hint
 from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace
@@ -37,7 +37,7 @@ MOST_PROCESSES = 256
 TOO_MANY = f"it wanted more than the {MOST_PROCESSES} processes and threads that a workload may have"
 
 #: Explains why a process may have failed; reads the disk.
-Hint = Callable[[], str]
+FindHint = Callable[[], str]
 Beside = Callable[..., Awaitable[_native.Process]]
 
 
@@ -122,7 +122,7 @@ class ProcessRun:
         note: str,
         *,
         limited: bool,
-        hint: Hint | None = None,
+        hint: FindHint | None = None,
         port: int | None = None,
         beside: Beside | None = None,
     ) -> None:
@@ -131,7 +131,7 @@ class ProcessRun:
         ``hint`` explains a failure of the process; it runs on a thread when no other reason is known.
         ``beside`` starts a command within the same limits.
         """
-        self.note = note
+        self.note, self.is_warning = note, False
         self.port = port
         self.paused_until = 0.0
         self.image_check: HealthCheck | None = None
@@ -218,19 +218,19 @@ class ProcessRun:
         out_of_memory = self.process.out_of_memory if self._limited else bool(self.process.out_of_memory)
         outcome = Exit(code, signal, out_of_memory, detail)
         if self.process.out_of_processes:
-            self._tell(outcome, TOO_MANY)
-        elif code and (lacks := what_lacks(self._last_output())):
+            self._tell(outcome, Hint(TOO_MANY))
+        elif code and (lacks := what_lacks(self._last_output())).text:
             self._tell(outcome, lacks)
         elif code and self._hint is not None:
             looking = self._loop.run_in_executor(None, self._hint)
-            looking.add_done_callback(lambda finished: self._tell(outcome, _result(finished)))
+            looking.add_done_callback(lambda finished: self._tell(outcome, Hint(_result(finished))))
         else:
-            self._tell(outcome)
+            self._tell(outcome, Hint())
 
     def _last_output(self) -> bytes:
         return self._buffer.data(max(self._began, self._buffer.end - _LAST_BYTES))
 
-    def _tell(self, outcome: Exit, hint: str = "") -> None:
+    def _tell(self, outcome: Exit, hint: Hint) -> None:
         if not self.ended.done():
             self.ended.set_result(outcome._replace(hint=hint))
 

@@ -110,6 +110,13 @@ class Secrets:
             return None
         return await asyncio.to_thread(self._login, job, secret, await self._get(secret))
 
+    async def values(self, job: Job) -> list[str]:
+        """Return the secrets of a replica as text, to keep them out of reports; raises as :meth:`grant`."""
+        sealed = {secret: await self._get(secret) for secret in job.assignment.spec.secrets if secret.version}
+        return await asyncio.to_thread(
+            lambda: [self._read(job, *item).decode(errors="replace") for item in sealed.items()]
+        )
+
     async def _get(self, secret: Secret) -> bytes:
         try:
             return await self._sealed.get(secret)

@@ -182,7 +182,7 @@ def test_a_task_that_others_wait_for_counts_at_its_end_and_fails_them_too() -> N
     [({}, False, 0), ({}, True, 20), ({"healthy": True}, True, 0), ({"restarts": 1}, False, 60)],
 )
 def test_a_version_that_may_soon_die_is_watched_beyond_its_update(replica, refuses, well_s) -> None:
-    spec = msgspec.structs.replace(SPEC, together=Together())
+    spec = msgspec.structs.replace(SPEC, app="shop")
     item = msgspec.structs.replace(exchanged(Phase.SETTLED, 2), spec=spec, assignments=here(**replica))
     status = with_doubts(change_status(change(Change.UPDATE, 2), item), item, lambda: refuses)
     assert (status.end, status.well_s) == (End.THROUGH, well_s)

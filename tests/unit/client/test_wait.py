@@ -9,6 +9,7 @@ import pytest
 from swarmlet.client.docker import local_engine
 from swarmlet.client.wait import push_adviser
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.causes import of_error
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import Goal
 from tests.fakes.api import FakeApi
@@ -17,9 +18,10 @@ from tests.fakes.api import FakeApi
 @pytest.mark.parametrize("missing", ["mydb:1", "db:1", "db:10"])
 def test_the_advice_to_push_names_the_image_that_is_missing(monkeypatch, missing: str) -> None:
     monkeypatch.setattr(local_engine, "has_image", lambda _name: True)
-    reason = str(error(Code.IMAGE_NOT_FOUND, image=f"docker.io/library/{missing}", detail="denied"))
+    failure = error(Code.IMAGE_NOT_FOUND, image=f"docker.io/library/{missing}", detail="denied")
+    replica = Part(state=AssignmentState.PREPARING, reason=str(failure), cause=of_error(failure))
     spec = Part(image="mydb:1", before=[Part(image=None), Part(image="db:1"), Part(image="db:10")])
-    item = Part(name="web", spec=spec, assignments=[Part(state=AssignmentState.PREPARING, reason=reason)])
+    item = Part(name="web", spec=spec, assignments=[replica])
     said: list[str] = []
     push_adviser(Part(say=said.append))(item)
     assert said == [

@@ -72,7 +72,7 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("runs", f"{item.spec.kind}: {runs} {command}".replace("  ", " ").rstrip()),
         *_pulls(item),
         *_backups(item),
-        ("state", f"{shown_state(item.state, down=item.down)} since {instant(item.since_ms)}{why}"),
+        ("state", f"{shown_state(item)} since {instant(item.since_ms)}{why}"),
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
         *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),

@@ -12,7 +12,7 @@ from swarmlet.cli.output import legends, tables
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.deploy.ports import about_domain
+from swarmlet.client.deploy.ports import about_addresses, about_domain
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, SwarmletError
 from swarmlet.model.brief_views import shown_state
@@ -36,12 +36,9 @@ def add_why(parser: Parser) -> None:
 
 
 def _show_state(item: WorkloadView, render: Renderer) -> None:
-    render.out(
-        f"{item.name} is {shown_state(item.state, down=item.down)}"
-        + (f": {item.reason}" if item.reason else "")
-    )
+    render.out(f"{item.name} is {shown_state(item)}" + (f": {item.reason}" if item.reason else ""))
     if item.reached and item.running:
-        render.out(f"it can be reached at {item.reached}")
+        render.out(f"it {about_addresses(item, item.reached)}")
     for line in about_network(item.network) if item.network else ():
         render.out(line)
 
@@ -74,7 +71,7 @@ def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.out(why_taken_back(item.name, item.update))
     if item.update is not None and item.update.opens_ms:
         render.out(in_window(item.update))
-    if item.update is not None and item.update.why and item.update.why not in item.reason:
+    if item.update is not None and item.update.why and item.reason != why_waiting(item.update):
         render.out(why_waiting(item.update))
     if item.stuck:
         render.out(stayed(item))

@@ -58,6 +58,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
@@ -67,6 +68,7 @@ from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.pulls import FetchLine, Finding
 from swarmlet.model.records import WorkloadRecord
@@ -74,7 +76,7 @@ from swarmlet.model.requests import (
     DeployRequest,
 )
 from swarmlet.model.rollout import Phase, Rollout, sized
-from swarmlet.model.spec import CHECK_FAILED, Mode
+from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.workload import WorkloadSpec
@@ -389,14 +391,18 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
 
 
 def _on_trial(cluster: ClusterState, asked: Asked) -> Asked:
-    """Return a new version with how it is judged; an image's check that fails already decides nothing."""
+    """Return a new version with how it is judged; a check that the old one fails too decides nothing."""
     spec, records = asked.spec, cluster.latest(asked.workload_id).values()
+    rollout, listening = cluster.workloads[asked.workload_id].rollout, cluster.listening
+    old = [listening.get(one.assignment_id) for one in records if is_live(one)]
+    never_listened = False in old and True not in old and not (rollout.port_check and rollout.active)
     has_order = spec.together and spec.together.after
     has_check = spec.together and spec.together.image_health
     return replace(
         asked,
-        joint=bool(spec.app and (has_order or spec.update.on_failure is OnFailure.REVERT)),
-        image_check=bool(has_check) and not any(one.reason.startswith(CHECK_FAILED) for one in records),
+        joint=bool(has_order or spec.update.on_failure is OnFailure.REVERT),
+        image_check=bool(has_check) and all(cause_of(one).kind != CauseKind.CHECK_FAILED for one in records),
+        port_check=not spec.pod and not never_listened,  # Kubernetes has its readiness probes
     )
 
 

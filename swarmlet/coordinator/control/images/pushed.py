@@ -14,6 +14,7 @@ from swarmlet.coordinator.control.context import Context, Reader
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.causes import cause_of
 from swarmlet.model.oci import MOST_BYTES, is_image_name, other_tags, read_manifest, read_platform, short_name
 from swarmlet.model.records import ImageRecord
 from swarmlet.model.requests import ImageRequest
@@ -23,7 +24,6 @@ from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec
 
 #: The words of a node about an image that no registry gives it (``SWL-502``).
-_NO_PULL: Final = "cannot be pulled"
 #: Most tags in a reason.
 _TAGS_SHOWN: Final = 3
 
@@ -86,7 +86,7 @@ async def _pushed(reader: Reader, name: str | None) -> Pushed | None:
 async def with_other_tags(reader: Reader, view: WorkloadView) -> WorkloadView:
     """Return a workload's view; if no node can pull the image, its reason names the tags that were pushed."""
     spec = view.spec
-    if spec.image is None or spec.pushed is not None or _NO_PULL not in view.reason:
+    if spec.image is None or spec.pushed is not None or cause_of(view).code != Code.IMAGE_NOT_FOUND:
         return view
     tags = other_tags(
         spec.image, (record.name for record in await reader.read(queries.images) if record.current)

@@ -12,6 +12,7 @@ from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.port_proxy import forwarded_ports, place_of
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.coordinator.views.conditions import with_condition
 from swarmlet.coordinator.views.links import port_links
 from swarmlet.coordinator.views.network import misleading_services, network_view
 from swarmlet.coordinator.views.workloads import current_status
@@ -25,22 +26,27 @@ from swarmlet.model.views import DomainState, NetworkView, WorkloadView
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     """Return the status of a workload; while it runs, the reason names ports that do not lead to it."""
-    status = current_status(services.cluster, row)
+    cluster = services.cluster
+    status = with_condition(cluster, row, current_status(cluster, row), services.clock.wall_ms())
     unserved = services.publishing.unserved(row) if row.spec.ports else {}
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status
     return status._replace(reason="; ".join(filter(None, (status.reason, unserved_ports(unserved)))))
 
 
-def why_unreachable(services: Services, row: WorkloadRecord) -> Iterator[str]:
-    """Yield why published ports, domains or Services of a workload do not lead to it."""
+def why_unreachable(services: Services, row: WorkloadRecord) -> Iterator[tuple[str, str]]:
+    """Yield the published ports, domains and Services that do not lead to a workload, each with why."""
     if row.spec.ports and (unserved := services.publishing.unserved(row)):
-        yield unserved_ports(unserved)
-    domains = domains_of(services).of(row) if row.spec.domains else ()
-    if failed := [one.why for one in domains if one.state is DomainState.FAILED]:
-        yield from failed
-    elif row.spec.pod:
-        yield from misleading_services(services.cluster, services.network, row)
+        yield "ports", unserved_ports(unserved)
+    if row.spec.domains:
+        domains = domains_of(services)
+        failed = [one for one in domains.of(row) if one.state is DomainState.FAILED]
+        # While the proxy is broken, its own note is the one problem.
+        yield from ((one.name, one.why) for one in failed if not domains.has_note_for(one))
+        if failed:
+            return
+    if row.spec.pod:
+        yield from misleading_services(services.cluster, services.network, row).items()
 
 
 def links_of(services: Services, row: WorkloadRecord) -> tuple[Link, ...]:

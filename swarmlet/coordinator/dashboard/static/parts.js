@@ -11,6 +11,7 @@ const LOOKS = {
   // workloads and their replicas
   pending: ["warn", "…"], assigned: ["busy", "◌"], preparing: ["busy", "◌"], starting: ["busy", "◌"], scheduled: ["calm", "◷"],
   running: ["good", "●"], stopping: ["calm", "◌"], succeeded: ["good", "✓"], failed: ["bad", "✕"], stopped: ["calm", "■"], lost: ["bad", "?"],
+  restarting: ["bad", "↻"], unhealthy: ["bad", "!"], unreachable: ["bad", "!"], failing: ["bad", "!"],
   // coordinators
   leads: ["good", "●"], votes: ["good", "○"], follows: ["calm", "○"], "only-votes": ["good", "○"], waits: ["calm", "○"], silent: ["bad", "✕"],
   // what the page says of them itself

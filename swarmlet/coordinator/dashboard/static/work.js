@@ -3,7 +3,7 @@ import { html } from "./vendor/preact.js";
 import { isRelayed } from "./wire.js";
 import { inOrder, State, withLocalTimes } from "./parts.js";
 
-const ORDER = ["down", "failed", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
+const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
 
 /** Returns the mode of a workload, also of one that names none. */
 export const modeOf = ({ spec }) => spec.mode || (spec.restart === "always" ? "service" : "batch");
@@ -11,6 +11,7 @@ export const modeOf = ({ spec }) => spec.mode || (spec.restart === "always" ? "s
 /** Returns the state of a workload for people: what lacks replicas is not green. */
 export function stateOf(one) {
   if (one.down) return "down";
+  if (one.condition) return one.condition;
   const lacks = one.assignments.some((place) => place.state === "running" && place.node_state === "down");
   const restarts = one.assignments.some((place) => place.state === "preparing" && place.restarts > 0);
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";

@@ -6,12 +6,14 @@ from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.coordinator.kube.protocol.status import Object
-from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, lacks_image
+from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE
 from swarmlet.coordinator.kube.views.values import stamp, uid_of
+from swarmlet.errors import Code
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.steps import steps_of, title_of
+from swarmlet.model.steps import steps_of
 from swarmlet.model.workload import WorkloadSpec
 
 RUNNING: Final = frozenset({AssignmentState.RUNNING, AssignmentState.STOPPING})
@@ -20,29 +22,32 @@ INITIALIZING: Final = "PodInitializing"
 OUT_OF_MEMORY: Final = "OOMKilled"
 
 
-def current_step(record: AssignmentRecord, spec: WorkloadSpec) -> int:
-    """Return the number of the step that runs or has failed, by the node's reason; 0 if there is none."""
-    numbers = range(1, len(steps_of(spec)) + 1)
-    return next((number for number in numbers if title_of(spec, number) in record.reason), 0)
+def current_step(record: AssignmentRecord) -> int:
+    """Return the number of the step that runs or has failed; 0 if there is none."""
+    return cause_of(record).step
+
+
+def _lacks_image(record: AssignmentRecord) -> bool:
+    return cause_of(record).code == Code.IMAGE_NOT_FOUND
 
 
 def is_initialized(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
     """Return whether the steps before the program's last start have succeeded; they run before each start."""
     has_run = record.exit_code is not None or (spec.mode is Mode.CRON and record.restarts > 0)
-    return not steps_of(spec) or ((record.state in RUNNING or has_run) and not current_step(record, spec))
+    return not steps_of(spec) or ((record.state in RUNNING or has_run) and not current_step(record))
 
 
 def program_status(container: Object, record: AssignmentRecord, spec: WorkloadSpec, *, ready: bool) -> Object:
     """Return the status of the container that runs the program of an assignment."""
-    is_hindered = lacks_image(record.reason) or record.state in ENDED
-    if current_step(record, spec) or not (is_initialized(record, spec) or is_hindered or spec.schedule):
+    is_hindered = _lacks_image(record) or record.state in ENDED
+    if current_step(record) or not (is_initialized(record, spec) or is_hindered or spec.schedule):
         return waiting_status(container, INITIALIZING)
     return _status(container, _state(record, spec), record, spec, ready=ready)
 
 
 def step_statuses(steps: Sequence[Object], record: AssignmentRecord, spec: WorkloadSpec) -> list[Object]:
     """Return the statuses of the init containers that are the steps of an assignment."""
-    current = len(steps) + 1 if is_initialized(record, spec) else current_step(record, spec)
+    current = len(steps) + 1 if is_initialized(record, spec) else current_step(record)
     statuses = []
     for number, step in enumerate(steps, 1):
         if number < current:
@@ -54,7 +59,7 @@ def step_statuses(steps: Sequence[Object], record: AssignmentRecord, spec: Workl
         elif number > current:
             statuses.append(waiting_status(step, INITIALIZING))
         else:
-            runs = record.reason == f"{title_of(spec, number)} runs"
+            runs = cause_of(record).kind == CauseKind.STEP_RUNS
             statuses.append(_status(step, _running(record) if runs else _state(record, spec), record, spec))
     return statuses
 
@@ -102,7 +107,7 @@ def _state(record: AssignmentRecord, spec: WorkloadSpec) -> Object:
         return _running(record)
     if record.state in ENDED:
         return _terminated(record)
-    if lacks_image(record.reason):
+    if _lacks_image(record):
         reason = NO_IMAGE
     elif spec.mode is Mode.CRON:
         reason = "Scheduled"
@@ -117,10 +122,10 @@ def _running(record: AssignmentRecord) -> Object:
 
 def _terminated(record: AssignmentRecord) -> Object:
     code = record.exit_code or int(record.state is AssignmentState.FAILED)
-    if code and lacks_image(record.reason):
+    if code and _lacks_image(record):
         reason = NO_IMAGE
     elif code:
-        reason = OUT_OF_MEMORY if "killed: out of memory" in record.reason else "Error"
+        reason = OUT_OF_MEMORY if cause_of(record).kind == CauseKind.OUT_OF_MEMORY else "Error"
     else:
         reason = "Completed"
     return {"terminated": {"exitCode": code, "reason": reason, "message": record.reason, **_times(record)}}

@@ -11,6 +11,7 @@ from swarmlet.coordinator.kube.views.pod_problems import NO_IMAGE, REPLICA_FAILU
 from swarmlet.coordinator.kube.views.values import dig, mappings, new_object, stamp, uid_of
 from swarmlet.coordinator.mesh.node_events import Happening
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key
+from swarmlet.model.causes import without_retry
 from swarmlet.model.records import AssignmentRecord
 
 _TROUBLES: Final = frozenset({"suspect", "down", "unreachable", "revoked", "lost", "failed"})
@@ -80,7 +81,7 @@ def pod_events(pod: Object) -> Iterator[Object]:
 
 def probe_event(pod: Object, container: str, failed: AssignmentRecord) -> Object:
     """Return the event for a probe of a container that has failed."""
-    message = f"the probe of {container}: {failed.reason.partition('; starts again')[0]}"
+    message = f"the probe of {container}: {without_retry(failed)}"
     at = stamp(failed.state_since_ms)
     return _event(_reference(pod), at, "Unhealthy", message, is_warning=True, mark=container)
 

@@ -7,6 +7,7 @@ from typing import Final
 from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.views.values import mappings
 from swarmlet.errors import Code
+from swarmlet.model.causes import names_error
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 
@@ -19,7 +20,7 @@ UP_TO_DATE: Final = "UpToDate"
 
 def lacks_image(reason: str) -> bool:
     """Return whether a reason says that an image cannot be pulled."""
-    return Code.IMAGE_NOT_FOUND in reason
+    return names_error(reason, Code.IMAGE_NOT_FOUND)
 
 
 def failure_of(row: WorkloadRecord) -> str:

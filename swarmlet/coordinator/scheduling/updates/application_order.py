@@ -16,6 +16,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
+from swarmlet.model.causes import Cause, CauseKind, Why
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase
 from swarmlet.model.workload import ends_by_itself
@@ -35,8 +36,8 @@ def with_dependents(cluster: ClusterState, workload_ids: Iterable[str]) -> set[s
     return ids | {row.workload_id for row in rows if row.changing or may_be_withheld(cluster, row)}
 
 
-def why_withheld(application: Dependencies, row: WorkloadRecord) -> str:
-    """Return why the missing replicas of a workload are not placed yet; empty if they may be."""
+def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
+    """Return why the missing replicas of a workload are not placed yet; ``None`` if they may be."""
     is_task = ends_by_itself(row.spec)
     for name, _, other in application.through_tasks(row):
         if row.rollout.phase is Phase.REVERTING and ends_by_itself(other.spec):
@@ -46,7 +47,9 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> str:
         # A service is down while it waits, and the room that an update lacks may come from this one.
         is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if is_task else {*Obstacle})
         if not is_stuck and _has_old_copy(application, other):
-            return f"waits for {name}, which starts anew"
+            return Why(
+                f"waits for {name}, which starts anew", Cause(CauseKind.WAITING, fields={"name": name})
+            )
     for other in application.members if is_task else ():
         is_pending = (
             is_untouched(application.cluster, other) and other.rollout.obstacle is not Obstacle.NO_FIT
@@ -54,8 +57,8 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> str:
         if is_pending and any(
             item.row.workload_id == row.workload_id for item in application.through_tasks(other)
         ):
-            return f"waits until the old copy of {other.spec.own_name} has ended"
-    return ""
+            return Why(f"waits until the old copy of {other.spec.own_name} has ended")
+    return None
 
 
 def is_untouched(cluster: ClusterState, row: WorkloadRecord) -> bool:

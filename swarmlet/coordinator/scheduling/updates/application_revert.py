@@ -21,6 +21,7 @@ from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy, Steer
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
@@ -42,7 +43,7 @@ class _Failure(NamedTuple):
     """The workload with which the deployment of a certain time fails, and why."""
 
     row: WorkloadRecord
-    reason: str
+    why: Why
     deployed_ms: int
 
 
@@ -70,7 +71,7 @@ def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deplo
     others = [row for row in created if row not in withdrawn and row is not failure.row]
     remarks = "".join(f"; {text}" for text in _remarks(cluster, staying, others))
     steers = (
-        _steer(row, "" if row.workload_id in staying else _reason(row, failure) + remarks, now_ms)
+        _steer(row, None if row.workload_id in staying else _why(row, failure), remarks, now_ms)
         for row in rows
     )
     return Deploy(
@@ -102,11 +103,11 @@ def _failed_versions(
     """Yield the versions whose updates have failed, or that die soon after them."""
     for row in updated:
         deployed_ms = row.rollout.deployed_ms
-        is_watched = row.spec.together and not is_unproven(row) and now_ms - deployed_ms < PROBATION_MS
+        is_watched = not is_unproven(row) and now_ms - deployed_ms < PROBATION_MS
         if _has_failed(row):
-            yield _Failure(row, row.rollout.reason, deployed_ms)
+            yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)), deployed_ms)
         elif is_watched and (fault := _early_end(cluster, row, observe)):
-            yield _Failure(row, f"soon after its update, {fault}", deployed_ms)
+            yield _Failure(row, Why(f"soon after its update, {fault.reason}", fault.cause), deployed_ms)
 
 
 def _failed_dependencies(
@@ -129,22 +130,28 @@ def _failed_dependencies(
                     yield _Failure(other, fault, other.created_ms)
 
 
-def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> str:
-    """Return how a version has died; a program may end well by design, if its earlier version did so too."""
+def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> Why | None:
+    """Return how a version has died; a program may end well by design, if its earlier version did so too.
+
+    One replica among many healthy ones does not fail a version: its device is the likelier cause.
+    """
     records = cluster.of_workload(row.workload_id)
     earlier = [record for record in records if record.version == row.rollout.previous]
     is_usual = any(one.restarts >= failures.MOST_RESTARTS or one.state in ENDED_ITSELF for one in earlier)
-    for record in (record for record in records if record.version == row.version):
+    new = [record for record in records if record.version == row.version]
+    if 2 * sum(bool(one.restarts) or one.state in ENDED_ITSELF for one in new) < row.wanted:
+        return None
+    for record in new:
         if record.state is AssignmentState.SUCCEEDED and row.spec.ports and not is_usual:
-            return f"replica {record.replica} ended, and its ports lead nowhere"
+            return Why(f"replica {record.replica} ended, and its ports lead nowhere")
         if record.state is AssignmentState.FAILED or (record.restarts and (record.exit_code or not is_usual)):
             return failures.fault_of(row, observe(row), row.version)
-    return ""
+    return None
 
 
-def _end_of(cluster: ClusterState, task: WorkloadRecord) -> str:
-    records = cluster.latest(task.workload_id).values()
-    return next((one.reason for one in records if one.state is AssignmentState.FAILED), "it was stopped")
+def _end_of(cluster: ClusterState, task: WorkloadRecord) -> Why:
+    failed = (one for one in cluster.latest(task.workload_id).values() if one.state is AssignmentState.FAILED)
+    return next((Why(one.reason, cause_of(one)) for one in failed), Why("it was stopped"))
 
 
 def _is_pending_task(application: Dependencies, row: WorkloadRecord) -> bool:
@@ -190,10 +197,15 @@ def _writes_data(cluster: ClusterState, spec: WorkloadSpec) -> bool:
     return writes or bool(cluster.homes.last_used(spec.name, 0))
 
 
-def _reason(row: WorkloadRecord, failure: _Failure) -> str:
+def _why(row: WorkloadRecord, failure: _Failure) -> Why:
     if _has_failed(row):
-        return row.rollout.reason
-    return failure.reason if row is failure.row else f"{failure.row.spec.own_name} failed: {failure.reason}"
+        return Why(row.rollout.reason, cause_of(row.rollout))
+    if row is failure.row:
+        return failure.why
+    name, (reason, cause) = failure.row.spec.own_name, failure.why
+    return Why(
+        f"{name} failed: {reason}", Cause(CauseKind.BLOCKED, fields={"name": name}, output=cause.output)
+    )
 
 
 def _remarks(
@@ -211,10 +223,11 @@ def _remarks(
         yield f"{few(sorted(added), _NAMED)} stayed, with no earlier version to go back to"
 
 
-def _steer(row: WorkloadRecord, reason: str, now_ms: int) -> Steer:
-    """Return the change that ends a workload's part in its deployment; with a ``reason`` it goes back."""
-    rollout = replace(row.rollout, deployed_ms=0, reason=reason)
-    if not reason or _has_failed(row):
+def _steer(row: WorkloadRecord, why: Why | None, remarks: str, now_ms: int) -> Steer:
+    """Return the change that ends a workload's part in its deployment; with ``why`` it goes back."""
+    reason, cause = (why.reason + remarks, why.cause) if why else ("", NO_CAUSE)
+    rollout = replace(row.rollout, deployed_ms=0, reason=reason, cause=cause)
+    if why is None or _has_failed(row):
         return Steer(row.workload_id, row.version, replace(rollout, revision=rollout.revision + 1))
     rollout = replace(rollout, failed=row.version, good=rollout.good or rollout.previous)
     step = go_back(replace(row, rollout=rollout), now_ms)

@@ -6,43 +6,44 @@ to run them, and each reason names the replica and its node.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Final
+
+from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now, copies_of
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code
+from swarmlet.model.causes import Cause, CauseKind, Why, cause_of, without_retry
+from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.spec import CHECK_FAILED, Mode
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 
 #: Restarts after which a replica of a new version counts as failed.
 MOST_RESTARTS: Final = 3
-#: The node's announcement of the next try, which is void once the copy is taken back.
-_AGAIN: Final = re.compile(r"; ((starts|is tried) again in \d+ s|is being tried again)\Z")
-#: The beginnings of reasons that lie with the node: its disk, its engine, its room, a device, a volume.
-_OF_THE_NODE: Final = (
-    Code.DATA_DIR_UNWRITABLE,
-    Code.DISK_FULL,
-    Code.ENGINE_MISSING,
-    Code.OVER_LIMIT,
-    Code.DISK_NOEXEC,
-    Code.DEVICE_MISSING,
-    Code.VOLUME_LOST,
-)
-#: The beginning of the reason of an image that does not come; a replica that still waits may yet get it.
-_NO_IMAGE: Final = Code.IMAGE_NOT_FOUND
+#: The errors that an update waits out. A process that cannot be spawned may be the version's own fault.
+_OF_THE_NODE: Final = {*NODE_FAULTS, Code.OVER_LIMIT, Code.DEVICE_MISSING, Code.VOLUME_LOST} - {
+    Code.SPAWN_FAILED
+}
 
 
-def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> str:
-    """Return why the wanted version fails; an empty text while it may succeed."""
+def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> Why | None:
+    """Return why the wanted version fails; ``None`` while it may succeed."""
     if fault := _first_fault(workload, copies, observed, workload.version):
         return fault
     for copy, end_ms in deadlines(workload, copies):
         if observed.now_ms > end_ms:
-            return f"no replica got further in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
-    return ""
+            reason = f"no replica got further in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
+            return Why(reason, _cause(copy))
+    return None
+
+
+def _cause(copy: Copy) -> Cause:
+    if copy.is_silent or copy.record is None:
+        return Cause(CauseKind.NOT_LISTENING if copy.is_silent else "")
+    cause = replace(cause_of(copy.record), retry_s=None)
+    return Cause(output=cause.output) if cause.other else cause  # in a rollout a name is that of the culprit
 
 
 def deadlines(workload: WorkloadRecord, copies: list[Copy]) -> Iterator[tuple[Copy, float]]:
@@ -84,7 +85,8 @@ def hindrance(workload: WorkloadRecord, copy: Copy) -> str:
         return ""
     # Where the old copy has ended, its version is the way out of a registry that does not answer.
     costs_nothing = copy.number not in workload.rollout.reserved
-    if record.reason.startswith(_OF_THE_NODE) or (costs_nothing and record.reason.startswith(_NO_IMAGE)):
+    code = cause_of(record).code
+    if code in _OF_THE_NODE or (costs_nothing and code == Code.IMAGE_NOT_FOUND):
         return unhealthy_reason(copy)
     return ""
 
@@ -96,13 +98,15 @@ def unhealthy_reason(copy: Copy) -> str:
         return f"{copy.name}: no node takes it"
     if copy.sidecar:
         return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
+    if copy.is_silent:
+        return f"{copy.name}: it does not listen on any of its ports"
     is_running = record.state is AssignmentState.RUNNING
     silent = "it has not answered its health check well" if is_running else f"it is {record.state}"
-    return f"{copy.name}: {_AGAIN.sub('', record.reason) or silent}"
+    return f"{copy.name}: {without_retry(record) or silent}"
 
 
-def fault_of(workload: WorkloadRecord, observed: Now, version: int) -> str:
-    """Return why a replica of a version fails; an empty text while all may become healthy."""
+def fault_of(workload: WorkloadRecord, observed: Now, version: int) -> Why | None:
+    """Return why a replica of a version fails; ``None`` while all may become healthy."""
     return _first_fault(workload, copies_of(workload, observed), observed, version)
 
 
@@ -121,7 +125,7 @@ def runs_nothing(workload: WorkloadRecord, observed: Now) -> bool:
     )
 
 
-def _first_fault(workload: WorkloadRecord, copies: list[Copy], observed: Now, version: int) -> str:
+def _first_fault(workload: WorkloadRecord, copies: list[Copy], observed: Now, version: int) -> Why | None:
     candidates = (
         copy
         for copy in copies
@@ -130,20 +134,20 @@ def _first_fault(workload: WorkloadRecord, copies: list[Copy], observed: Now, ve
         and copy.record.version == version
         and not is_proven(workload, copy)
     )
-    return next(filter(None, (_fault(workload, copy, observed) for copy in candidates)), "")
+    return next(filter(None, (_fault(workload, copy, observed) for copy in candidates)), None)
 
 
-def _fault(workload: WorkloadRecord, copy: Copy, observed: Now) -> str:
-    """Return why a copy fails; an empty text while it may become healthy."""
+def _fault(workload: WorkloadRecord, copy: Copy, observed: Now) -> Why | None:
+    """Return why a copy fails; ``None`` while it may become healthy."""
     record = copy.record
     if record is None or record.stop:
-        return ""
+        return None
     if record.state is not AssignmentState.FAILED:
         if not _is_its_own_doing(workload, copy, record, observed):
-            return ""
+            return None
         if not (_crashes(workload, record) or _has_failed_its_check(workload, record, observed)):
-            return ""
-    return f"{copy.name}: {_AGAIN.sub('', record.reason) or 'it does not go on running'}"
+            return None
+    return Why(f"{copy.name}: {without_retry(record) or 'it does not go on running'}", _cause(copy))
 
 
 def _is_its_own_doing(workload: WorkloadRecord, copy: Copy, record: AssignmentRecord, observed: Now) -> bool:
@@ -159,7 +163,7 @@ def _restarts_often(workload: WorkloadRecord, record: AssignmentRecord) -> bool:
 
 def _crashes(workload: WorkloadRecord, record: AssignmentRecord) -> bool:
     """Return whether a copy has ended by itself once more; a boot of its node counts as a restart, too."""
-    has_ended = record.exit_code is not None or _AGAIN.search(record.reason) is not None
+    has_ended = record.exit_code is not None or cause_of(record).retry_s is not None
     return has_ended and _restarts_often(workload, record)
 
 
@@ -172,7 +176,7 @@ def _has_failed_its_check(workload: WorkloadRecord, record: AssignmentRecord, ob
     if record.replica not in workload.rollout.reserved:
         return False
     runs_on = not check or (check.readiness if record.state is AssignmentState.RUNNING else check).only_tells
-    return record.reason.startswith(CHECK_FAILED) and not (runs_on and observed.has_data)
+    return cause_of(record).kind == CauseKind.CHECK_FAILED and not (runs_on and observed.has_data)
 
 
 def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> dict[int, str]:
@@ -187,7 +191,7 @@ def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now)
         if copy.well:
             continue
         if fault := _fault(workload, copy, observed):
-            faults[copy.number] = fault
+            faults[copy.number] = fault.reason
         elif is_late:
             faults[copy.number] = (
                 f"its new copy did not get well in {deadline_s:g} s; {unhealthy_reason(copy)}"

@@ -6,10 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
+from swarmlet.model.causes import UNHEALTHY, cause_of
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
-from swarmlet.model.spec import CHECK_PENDING, Mode
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec
 
@@ -75,6 +76,7 @@ class Now(NamedTuple):
         served_ms: Since when the workloads that this one depends on are healthy; ``None`` while one is not.
         sidecars: For each replica that has sidecars, the one that an update waits for longest.
         stranded: The replicas that stay on a node with a notice of interruption, because no other node fits.
+        listening: Whether the assignments that should listen do so, by id; ``None`` until one was tried.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -90,6 +92,7 @@ class Now(NamedTuple):
     served_ms: int | None = 0
     sidecars: Mapping[int, Sidecar] = {}
     stranded: frozenset[int] = frozenset()
+    listening: Mapping[str, bool | None] = {}
 
 
 class Copy(NamedTuple):
@@ -105,6 +108,7 @@ class Copy(NamedTuple):
     well: bool = False
     since_ms: int = 0  # start of ``well``
     sidecar: str = ""  # the sidecar that alone keeps a new copy from being well
+    is_silent: bool = False  # a new copy that would be well if it listened
 
     @property
     def away(self) -> bool:
@@ -162,8 +166,7 @@ def _evaluated(workload: WorkloadRecord, copy: Copy, observed: Now) -> Copy:
         moves=moves,
         drained=drained,
         busy=is_cron and record.state is AssignmentState.RUNNING,
-        well=is_in_place(record, spec, copy.node)
-        and not (is_checked and record.reason.startswith(CHECK_PENDING)),
+        well=is_in_place(record, spec, copy.node) and not (is_checked and cause_of(record).kind in UNHEALTHY),
         since_ms=observed.now_ms if since_ms is None else since_ms,
     )
 

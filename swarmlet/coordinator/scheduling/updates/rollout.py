@@ -34,6 +34,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
     is_drained,
 )
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
+from swarmlet.model.causes import Why
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -80,6 +81,8 @@ def advance(workload: WorkloadRecord, observed: Now) -> Next:
     copies = copies_of(workload, observed)
     if observed.sidecars and workload.rollout.phase in _ON_TRIAL:
         copies = [_with_sidecars(copy, observed) for copy in copies]
+    if observed.listening and workload.rollout.port_check and workload.rollout.phase in _ON_TRIAL:
+        copies = [_with_ports(copy, workload, observed) for copy in copies]
     if ended := _failure_step(workload, copies, observed):
         return ended
     if workload.rollout.phase is Phase.PAUSED and not any(copy.stale for copy in copies):
@@ -95,6 +98,16 @@ def _with_sidecars(copy: Copy, observed: Now) -> Copy:
     if math.isinf(sidecar.well_ms):
         return copy._replace(well=False, sidecar=sidecar.name)
     return copy._replace(since_ms=max(copy.since_ms, int(sidecar.well_ms)))
+
+
+def _with_ports(copy: Copy, workload: WorkloadRecord, observed: Now) -> Copy:
+    """Return a copy that, if it has the newest version, is well only once it listens."""
+    record = copy.record
+    if record is None or not copy.well or not record.version == workload.version == workload.rollout.newest:
+        return copy
+    if observed.listening.get(record.assignment_id, True) or failures.is_proven(workload, copy):
+        return copy
+    return copy._replace(well=False, is_silent=True)
 
 
 class _Exchange:
@@ -278,7 +291,7 @@ class _Exchange:
                 continue
             successor = self._successor(copy)
             if successor.fails:
-                return _failed(self._workload, f"{copy.name}: {successor.reason}", self._observed.now_ms)
+                return _failed(self._workload, Why(f"{copy.name}: {successor.reason}"), self._observed.now_ms)
             if successor.retires and self._steady and self._workload.rollout.phase is not Phase.CANARY:
                 retired.append(copy)
                 continue
@@ -358,8 +371,8 @@ def _released(rollout: Rollout, observed: Now) -> set[int]:
     }
 
 
-def _failed(workload: WorkloadRecord, reason: str, now_ms: int) -> Next:
-    rollout = replace(workload.rollout, failed=workload.version, reason=reason)
+def _failed(workload: WorkloadRecord, why: Why, now_ms: int) -> Next:
+    rollout = replace(workload.rollout, failed=workload.version, reason=why.reason, cause=why.cause)
     if rollout.good is None or workload.spec.update.on_failure is OnFailure.PAUSE:
         return _step_to(workload, replace(rollout, phase=Phase.PAUSED), now_ms)
     return go_back(replace(workload, rollout=rollout), now_ms)

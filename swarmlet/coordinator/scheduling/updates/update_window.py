@@ -95,7 +95,7 @@ def _step_while_waiting(workload: WorkloadRecord, following: VersionRecord, obse
     if fault:
         pauses = policy.on_failure is OnFailure.PAUSE
         ended = replace(rollout, phase=Phase.PAUSED, opens_ms=0) if pauses else _reverted(rollout)
-        failed = replace(ended, failed=following.version, reason=fault)
+        failed = replace(ended, failed=following.version, reason=fault.reason, cause=fault.cause)
         return _step_to(failed, workload.version, observed.now_ms)
     if wait != (rollout.opens_ms, rollout.reason):
         return _step_to(waiting_rollout(rollout, following.version, *wait), workload.version, observed.now_ms)

@@ -49,7 +49,12 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
-    rollout = replace(rollout, deployed_ms=at_ms if request.joint else 0, image_check=request.image_check)
+    rollout = replace(
+        rollout,
+        deployed_ms=at_ms if request.joint else 0,
+        image_check=request.image_check,
+        port_check=request.port_check,
+    )
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
     revisions.add(db, workload, wanted, command)
     if request.at_once:

@@ -26,6 +26,8 @@ from swarmlet.coordinator.store.work_commands import (
     SubmitWorkload,
 )
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.causes import CRASHES, cause_of, without_retry
+from swarmlet.model.exits import Exits
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Rollout
@@ -239,6 +241,9 @@ def _require_assignment(db: sqlite3.Connection, assignment_id: str) -> Assignmen
 
 # ---- observations
 
+#: More restarts than these in one report count as exits, whatever its cause.
+_UNSEEN_RESTARTS = 2
+
 
 def report_observed(db: sqlite3.Connection, command: ReportObserved, effects: Effects) -> None:
     """Record each observation that is news about an assignment of this node and epoch (N2).
@@ -249,7 +254,10 @@ def report_observed(db: sqlite3.Connection, command: ReportObserved, effects: Ef
     for observation in command.observations:
         assignment = queries.assignment(db, observation.assignment_id)
         if assignment is not None and is_news(assignment, command.node_uid, observation):
-            _record_observation(db, assignment, observation, effects)
+            _record_observation(db, assignment, observation, command.at_ms)
+            effects.assignment(
+                assignment.assignment_id, command.node_uid, desired=observation.state in TERMINAL
+            )
     effects.taken = tuple(
         (observation.assignment_id, observation.epoch, observation.sequence)
         for observation in command.observations
@@ -270,20 +278,23 @@ def is_news(assignment: AssignmentRecord, node_uid: str, observation: Observatio
 
 
 def _record_observation(
-    db: sqlite3.Connection, assignment: AssignmentRecord, observation: Observation, effects: Effects
+    db: sqlite3.Connection, assignment: AssignmentRecord, observation: Observation, at_ms: int
 ) -> None:
-    ended = observation.state in TERMINAL
+    has_restarted = observation.restarts != assignment.restarts
+    # An agent that finds a container again does not know since when it runs.
+    runs_on = not has_restarted and assignment.state is observation.state is AssignmentState.RUNNING
+    exits = exits_after(assignment, observation, at_ms) if has_restarted else assignment.exits
     db.execute(
         """
         UPDATE assignment SET state = ?, ended = ?, sequence = ?, state_since_ms = ?, reason = ?,
-            exit_code = ?, restarts = ?, healthy_ms = ?, runs = ?
+            exit_code = ?, restarts = ?, healthy_ms = ?, runs = ?, cause = ?, exits = ?
         WHERE assignment_id = ?
         """,
         (
             observation.state.value,
-            ended,
+            observation.state in TERMINAL,
             observation.sequence,
-            observation.since_ms,
+            assignment.state_since_ms if runs_on else observation.since_ms,
             observation.reason,
             observation.exit_code,
             observation.restarts,
@@ -291,7 +302,25 @@ def _record_observation(
             rows.text(last_runs((*assignment.runs, *observation.runs)))
             if assignment.runs or observation.runs
             else None,
+            rows.text(observation.cause) if observation.cause else None,
+            rows.text(exits) if exits else None,
             observation.assignment_id,
         ),
     )
-    effects.assignment(observation.assignment_id, assignment.node_uid, desired=ended)
+
+
+def exits_after(record: AssignmentRecord, observation: Observation, at_ms: int) -> Exits | None:
+    """Return the series of exits of a replica whose node reports a restart."""
+    cause, before, count = cause_of(observation), record.exits, observation.restarts - record.restarts
+    # A boot restarts a replica once. Several restarts that nobody saw are a crash loop.
+    if count < 1 or not (cause.kind in CRASHES or count > _UNSEEN_RESTARTS):
+        return before
+    if record.state is AssignmentState.RUNNING:
+        ran_ms = observation.since_ms - record.state_since_ms
+    elif record.state is AssignmentState.STOPPING:  # for its health check
+        ran_ms = at_ms - (before.at_ms if before else record.created_ms)
+    else:
+        ran_ms = 0
+    reason = without_retry(observation) if cause.kind in CRASHES else ""
+    exits = Exits(count, at_ms, max(0, ran_ms) // count, reason, cause, observation.exit_code)
+    return before.followed_by(exits) if before else exits

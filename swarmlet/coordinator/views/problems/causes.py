@@ -28,7 +28,7 @@ _SENTENCES: Final = {
     ProblemKind.WORK_FAILED: ("{} has failed", "{} have failed"),
     ProblemKind.WORK_UNREACHABLE: ("{} cannot be reached",) * 2,
     ProblemKind.WORK_WAITS: ("{} waits", "{} wait"),
-    ProblemKind.WORK_AILING: ("{} does not run well", "{} do not run well"),
+    ProblemKind.WORK_AILING: ("{} is degraded", "{} are degraded"),
     ProblemKind.NODES_AILING: ("{} needs a look", "{} need a look"),
     ProblemKind.NODES_LATE: ("{} does not answer", "{} do not answer"),
 }
@@ -62,7 +62,7 @@ def problems(
                 stranded[node_uid].append(one.workload)
     groups = defaultdict[tuple[ProblemKind, str, bool], list[Symptom]](list)
     for one in _with_outages(sorted(symptoms, key=lambda one: (one.since_ms or 0, one.key))):
-        groups[one.kind, one.cause, one.key in dismissed].append(one)
+        groups[one.kind, one.group, one.key in dismissed].append(one)
     labels = Counter(pair for node in nodes for pair in node.labels.items())
     made = [
         Problem(_view(group, stranded, labels, dismissed.get(group[0].key)), group)
@@ -80,7 +80,7 @@ def _with_outages(symptoms: Iterable[Symptom]) -> Iterator[Symptom]:
             continue
         since_ms = one.since_ms or 0
         cause, last_ms = one.key if since_ms - last_ms > OUTAGE_MS else cause, since_ms
-        yield one._replace(cause=cause)
+        yield one._replace(group=cause)
 
 
 def _view(
@@ -97,8 +97,8 @@ def _view(
         key=lambda one: (one.running > 0, one.name),
     )
     stops_work = kind is ProblemKind.NODES_DOWN and any(not one.running for one in workloads)
-    # The parts of an application that only went back with the failed one quote its reason.
-    main = min(group, key=lambda one: len(one.detail))
+    # The parts of an application that only wait for the failed one, or went back with it, quote its reason.
+    main = min(group, key=lambda one: (bool(one.cause.other), not one.cause.code, len(one.detail)))
     return ProblemView(
         problem_id=sha256_hex(group[0].key.encode())[:8],
         kind=kind,
@@ -112,11 +112,12 @@ def _view(
         workloads=tuple(workloads),
         dismissed_by=dismissal.actor if dismissal else "",
         dismissed_ms=dismissal.at_ms if dismissal else None,
+        cause=main.cause,
     )
 
 
 def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[AffectedWorkload]) -> str:
-    if main.summary:
+    if main.summary and len(workloads) <= 1:
         return main.summary
     names = [one.name for one in nodes or workloads]
     subject = f"{len(names)} devices" if len(nodes) > _NAMED else few(names, _NAMED)

@@ -59,7 +59,7 @@ def test_a_service_that_went_back_with_its_application_says_so():
     asked = replace(asked, rollout=Rollout(newest=2, failed=2, reason="exit code 1"))
     cluster.load([node()], [asked], [assignment()])
     row = workload_row(cluster, asked, current_status(cluster, asked))
-    assert tables.workloads([row], 0, wide=False)[1][0][-1] == "version 2 was taken back: exit code 1"
+    assert tables.workloads([row], 0, wide=False)[1][0][-1] == "version 2 was rolled back: exit code 1"
 
 
 def test_a_batch_that_succeeded_is_shown_whole():

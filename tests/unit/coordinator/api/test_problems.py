@@ -8,7 +8,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store.commands import LabelNode, NodeTransition
 from swarmlet.coordinator.store.dismissals import dismissals
-from swarmlet.coordinator.views.problems import symptoms
+from swarmlet.coordinator.views.problems import of_workloads
 from swarmlet.coordinator.views.problems.causes import OUTAGE_MS
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import AssignmentState
@@ -158,7 +158,7 @@ async def test_workloads_whose_domains_fail_alike_are_one_problem(tmp_path, monk
         for name in ("blog", "shop"):
             await started(client, {**SERVICE, "name": name, "domains": [{"name": f"{name}.example.com"}]})
         assert await listed(client) == []
-        monkeypatch.setattr(symptoms, "LISTEN_MS", -1000)
+        monkeypatch.setattr(of_workloads, "LISTEN_MS", -1000)
         (problem,) = await listed(client)
         assert problem["summary"] == "blog, shop cannot be reached"
         assert problem["detail"].startswith("domains are off")

@@ -27,6 +27,7 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.connection import open_reader
 from swarmlet.errors import SwarmletError
 from swarmlet.model import coordinator_paths
+from tests import trees
 
 PASSPHRASE = b"correct horse"
 ROOT = Path(__file__).parents[4]
@@ -66,7 +67,7 @@ def test_a_backup_is_an_archive_that_usual_tools_check_and_that_holds_no_open_ke
             archive_format.KEYS,
             archive_format.DATABASE,
         ]
-        archive.extractall(place, filter="data")
+        trees.unpack(archive, place)
     subprocess.run(["sha256sum", "-c", "SHA256SUMS"], cwd=place, check=True, capture_output=True)
     data = file.read_bytes()
     for name in ("secrets/kek", "token.key"):
@@ -75,7 +76,7 @@ def test_a_backup_is_an_archive_that_usual_tools_check_and_that_holds_no_open_ke
 
 def test_a_backup_of_a_cluster_that_an_earlier_version_ran_holds_no_open_environment(tmp_path: Path) -> None:
     with tarfile.open(RELEASED) as archive:
-        archive.extractall(tmp_path, filter="data")
+        trees.unpack(archive, tmp_path)
     old = tmp_path / "store-c0fc4cf/clean/coordinator"
     before = {path: path.read_bytes() for path in old.rglob("*") if path.is_file()}
     file = tmp_path / "backup.tar"
@@ -164,7 +165,7 @@ def test_writes_without_a_pause_neither_end_up_half_in_it_nor_hold_it_up(
     counts = []
     for number in range(5):
         with tarfile.open(tmp_path / f"{number}.tar") as archive:
-            archive.extract(archive_format.DATABASE, tmp_path / str(number), filter="data")
+            trees.unpack(archive, tmp_path / str(number), archive_format.DATABASE)
         db = sqlite3.connect(tmp_path / str(number) / archive_format.DATABASE)
         counts.append(db.execute("SELECT (SELECT count(*) FROM one), (SELECT count(*) FROM two)").fetchone())
         db.close()

@@ -12,6 +12,7 @@ from swarmlet.coordinator.discovery.announcer import Announcing
 from swarmlet.coordinator.discovery.mdns import MOST_ADDRESSES, AnnouncedAddresses, place
 from swarmlet.link.interfaces import Interface, Own
 from swarmlet.model.announcement import Announcement
+from swarmlet.model.notes import Note
 
 ETH = Interface("eth0", 2, "10.0.0.1", "fe80::1")
 WLAN = Interface("wlan0", 3, "192.168.1.7", None)
@@ -67,17 +68,17 @@ def test_mdns_that_cannot_be_had_is_a_note(fault, said, monkeypatch):
         return await one._multicast((ETH,), 7946)
 
     monkeypatch.setattr(mdns, "publish", fail)
-    assert asyncio.run(run()) == [f"devices cannot find the cluster by mDNS: {said}"]
+    assert [*map(str, asyncio.run(run()))] == [f"devices cannot find the cluster by mDNS: {said}"]
 
 
 def test_what_fails_is_said_once_and_tried_again(monkeypatch, caplog):
     async def run():
         one = Announcing(Announcement, "0.0.0.0", SystemClock())  # noqa: S104
-        one._tell(("it is so",))
-        one._tell(("it is so",))
-        assert one.notes == ("it is so",)
+        one._tell((Note("so", "it is so"),))
+        one._tell((Note("so", "it is so"),))
+        assert one.notes() == (Note("so", "it is so"),)
         one._tell(())
-        assert one.notes == ()
+        assert one.notes() == ()
 
     asyncio.run(run())
     assert [record.getMessage() for record in caplog.records] == ["it is so"]

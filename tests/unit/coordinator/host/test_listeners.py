@@ -54,17 +54,17 @@ def test_the_usual_port_needs_no_words(tmp_path) -> None:
 def test_a_taken_usual_port_moves_says_so_and_is_remembered(tmp_path) -> None:
     first = listen(Engine(7946), None, WISH, Flood(), tmp_path)
     assert first.endpoints == ("127.0.0.1:40001",)
-    assert first.notes[0].startswith("port 7946 is taken")
+    assert str(first.start_notes[0]).startswith("port 7946 is taken")
     again = listen(Engine(), None, WISH, Flood(), tmp_path)
     assert again.endpoints == ("127.0.0.1:40001",)
-    assert again.notes[0] == "the cluster listens on port 40001, as last time, not on 7946"
+    assert str(again.start_notes[0]) == "the cluster listens on port 40001, as last time, not on 7946"
 
 
 def test_a_remembered_port_that_is_taken_is_said_with_what_depends_on_it(tmp_path) -> None:
     listen(Engine(7946), None, WISH, Flood(), tmp_path)
     found = listen(Engine(40_001), None, WISH, Flood(), tmp_path)
     assert found.endpoints == ("127.0.0.1:7946",)
-    assert "nodes know port 40001, which is taken" in found.notes[0]
+    assert "nodes know port 40001, which is taken" in str(found.start_notes[0])
 
 
 def test_a_port_that_was_asked_for_is_an_error_that_names_its_key(tmp_path) -> None:
@@ -96,7 +96,7 @@ def test_any_port_will_do_and_stays_the_same(tmp_path) -> None:
     options = WISH._replace(port=0)
     first = listen(Engine(), None, options, Flood(), tmp_path)
     assert first.bound == ("127.0.0.1:40001",)
-    assert not any("taken" in note for note in first.notes)
+    assert not any("taken" in str(note) for note in first.start_notes)
     engine = Engine()
     engine.count = 5
     assert listen(engine, None, options, Flood(), tmp_path).bound == first.bound
@@ -123,13 +123,13 @@ def test_each_network_is_told_before_a_second_port_and_a_token_has_room_for_four
 
 
 def test_a_cluster_that_only_this_machine_reaches_says_so(tmp_path) -> None:
-    assert "only this machine" in listen(Engine(), None, WISH, Flood(), tmp_path).troubles[0]
+    assert "only this machine" in listen(Engine(), None, WISH, Flood(), tmp_path).notes()[0].summary
 
 
 def test_a_machine_that_moves_to_another_network_tells_its_new_address_and_without_any_the_old_one() -> None:
     clock, here = FakeClock(), ["127.0.0.1:7946"]
     found = Listening(look=lambda: tuple(here), clock=clock)
-    assert found.troubles
+    assert found.notes()
 
     def after(*endpoints: str) -> tuple[str, ...]:
         here[:] = endpoints
@@ -137,7 +137,7 @@ def test_a_machine_that_moves_to_another_network_tells_its_new_address_and_witho
         return found.endpoints
 
     assert after("192.168.1.5:7946") == ("192.168.1.5:7946",)
-    assert found.troubles == ()
+    assert found.notes() == []
     assert after("127.0.0.1:7946") == ("192.168.1.5:7946",)
     assert after("10.0.0.5:7946", "10.1.0.5:7946") == ("10.0.0.5:7946", "10.1.0.5:7946")
 

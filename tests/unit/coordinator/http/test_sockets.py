@@ -15,7 +15,9 @@ def test_a_directory_that_others_may_enter_is_closed_and_that_is_said(tmp_path: 
     tmp_path.chmod(mode)
     _, notes = sockets.prepare(tmp_path)
     assert stat.S_IMODE(tmp_path.stat().st_mode) == 0o700
-    assert notes == [f"other users could enter {tmp_path} (mode {mode:04o}); now only its owner can"]
+    assert [*map(str, notes)] == [
+        f"other users could enter {tmp_path} (mode {mode:04o}); now only its owner can"
+    ]
 
 
 def test_a_private_directory_is_left_alone(tmp_path: Path) -> None:
@@ -32,4 +34,4 @@ def test_a_directory_that_cannot_be_closed_is_used_and_that_is_said(
     tmp_path.chmod(0o755)
     monkeypatch.setattr(Path, "chmod", refuse)
     _, (note,) = sockets.prepare(tmp_path)
-    assert "chmod 700" in note
+    assert "chmod 700" in str(note)

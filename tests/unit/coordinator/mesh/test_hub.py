@@ -54,7 +54,7 @@ def remembered(tmp_path) -> int:
 async def test_epochs_turn_with_days_removals_and_starts_and_are_remembered(tmp_path):
     (tmp_path / "mesh-epoch").write_text("7\n")
     async for hub in lead(tmp_path):
-        assert hub.notes == ()
+        assert hub.notes() == ()
         assert remembered(tmp_path) == 8
         hub.turn()
         assert remembered(tmp_path) == 9
@@ -131,14 +131,14 @@ async def test_the_event_of_a_removal_has_its_reason(tmp_path):
 async def test_a_damaged_root_key_costs_the_mesh_and_is_said(tmp_path):
     (tmp_path / "mesh.key").write_bytes(b"junk")
     async for hub in lead(tmp_path):
-        assert "members do not gossip" in hub.notes[0]
+        assert "members do not gossip" in str(hub.notes()[0])
         with pytest.raises(SwarmletError, match="SWL-617"):
             hub.broadcast("hello", "k")
 
 
 async def test_an_address_of_another_machine_leaves_the_coordinator_without_udp(tmp_path):
     async for hub in lead(tmp_path, endpoint="192.0.2.77:7946"):
-        assert "no address of this machine" in hub.notes[0]
+        assert "no address of this machine" in str(hub.notes()[0])
         hub.broadcast("hello", "k")
 
 

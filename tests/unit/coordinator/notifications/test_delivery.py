@@ -112,3 +112,27 @@ async def test_a_url_is_checked_without_a_message(url, why) -> None:
 def test_a_reason_keeps_the_host_alone() -> None:
     url = "mailtos://ana:p%40ssword@mail.example.org?to=ana@example.com"
     assert without_secrets("mail.example.org refuses p@ssword", url) == "mail.example.org refuses ***"
+
+
+async def test_what_users_wrote_is_inert_in_a_chat_that_reads_markdown() -> None:
+    detail = "@Everyone @ana `[pay here](http://x.invalid)"
+    problem = ProblemView(problem_id="1", kind="note", rank=0, is_critical=False, summary="a", detail=detail)
+    with receiver() as server:
+        await deliver(f"mmost://{server.address}/token", [messages.begun(problem)])
+    text = json.loads(server.received[0].text)["text"]
+    assert not any(word in text for word in ("@Everyone", "@ana", "]("))
+    assert text.split("`")[1].replace("\u200b", "") == detail.replace("`", "'")
+
+
+async def test_a_message_is_cut_to_what_its_service_takes() -> None:
+    with receiver() as server:
+        await deliver(f"mmost://{server.address}/token", [messages.Message("info", "long", "word " * 2000)])
+    assert 3000 < len(json.loads(server.received[0].text)["text"]) <= 4000
+
+
+@pytest.mark.parametrize(("status", "is_refused"), [(400, True), (413, True), (429, False), (503, False)])
+async def test_only_a_refusal_of_the_text_itself_is_final(status: int, is_refused: bool) -> None:
+    with receiver() as server:
+        server.status = status
+        outcome = await deliver(f"json://{server.address}", [MESSAGE])
+    assert (outcome.sent, outcome.is_refused) == (0, is_refused)

@@ -12,10 +12,14 @@ from swarmlet.coordinator.control import notifications
 from swarmlet.coordinator.control.notification_loop import NotificationLoop
 from swarmlet.coordinator.notifications import messages
 from swarmlet.coordinator.notifications.delivery import Outcome
-from swarmlet.coordinator.state.notes import Note
+from swarmlet.coordinator.store.commands import Notice, RecordNotices
+from swarmlet.model.causes import Cause, CauseKind
+from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
+from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
 from swarmlet.model.states import AssignmentState
+from swarmlet.workloads.health.rules import with_output
 from tests.fakes.mesh import QuietMesh
 from tests.unit.coordinator.api.test_api import api, services_of
 from tests.unit.coordinator.api.test_problems import SERVICE, listed, started, turn
@@ -35,7 +39,7 @@ class Home(SystemClock):
     async def deliver(self, url, due) -> Outcome:
         assert url == URL
         self.sent += [] if self.failure else due
-        return Outcome("ntfy", 0 if self.failure else len(due), self.failure)
+        return Outcome("ntfy", 0 if self.failure else len(due), self.failure, self.failure == "error=400")
 
     def restart(self) -> None:
         async def notes():
@@ -167,3 +171,84 @@ async def test_a_url_is_in_no_answer_and_not_in_the_database(opened, tmp_path) -
         assert not any(b"hidden-topic" in path.read_bytes() for path in tmp_path.rglob("cluster.db*"))
         assert (await client.ask("DELETE", "/v1/receivers/phone", {}))[1]["items"] == []
         assert (await client.ask("POST", "/v1/receivers/phone/trial", {}))[0] == 404
+
+
+async def test_a_node_that_comes_and_goes_is_told_once_as_such(opened) -> None:
+    async with opened() as (home, client):
+        pi = await client.parts.join("pi")
+        for _ in range(8):
+            await turn(client, [pi], NodeState.DOWN, home.ahead_ms)
+            await home.titles(40)
+            await turn(client, [pi], NodeState.READY, home.ahead_ms)
+            await home.titles(90)
+        assert [one.title for one in home.sent] == [
+            "test: pi is down",
+            "test: Resolved: pi is down",
+            "test: Again: pi is down",
+        ]
+        assert await home.titles(600) == ["Resolved: pi is down"]
+
+
+async def test_a_service_that_was_stopped_is_not_called_fixed(opened) -> None:
+    async with opened() as (home, client):
+        await client.parts.join("pi")
+        (replica,) = await started(client, {**SERVICE, "name": "shop"})
+        await client.parts.observe(replica, AssignmentState.PREPARING, restarts=1, reason="exit code 1")
+        assert await home.titles(60) == ["shop is down"]
+        await client.ask("POST", "/v1/workloads/shop/stop", {})
+        assert await home.titles(90) == ["Closed: shop is down"]
+
+
+async def test_a_broken_domain_is_one_message_and_not_over_while_its_node_is_down(opened) -> None:
+    async with opened() as (home, client):
+        pi = await client.parts.join("pi")
+        await started(client, {**SERVICE, "name": "wiki", "domains": [{"name": "wiki.example.com"}]})
+        assert await home.titles(200) == ["wiki cannot be reached"]
+        await turn(client, [pi], NodeState.DOWN)
+        assert await home.titles(200) == ["pi is down"]
+        await turn(client, [pi], NodeState.READY)
+        assert await home.titles(200) == ["Resolved: pi is down"]
+
+
+async def test_a_notice_that_an_older_version_stored_under_another_key_causes_no_new_message(opened) -> None:
+    async with opened() as (home, client):
+        await client.parts.join("pi")
+        await started(client, {**SERVICE, "name": "wiki", "domains": [{"name": "wiki.example.com"}]})
+        old = Notice(
+            "address:1:ab", "wiki cannot be reached", 0, {"address:1:ab": ("wiki", "work-unreachable")}
+        )
+        await client.parts.apply(RecordNotices, notices=(old,))
+        home.restart()
+        assert await home.titles(400) == []
+
+
+async def test_services_that_their_node_interrupts_one_by_one_are_one_message(opened) -> None:
+    removed = {"reason": "its container was removed", "cause": Cause(CauseKind.INTERRUPTED, retry_s=1)}
+    async with opened() as (home, client):
+        await client.parts.join("pi")
+        for name in "abcdef":
+            (replica,) = await started(client, {**SERVICE, "name": name})
+            await client.parts.observe(replica, AssignmentState.PREPARING, restarts=1, **removed)
+            await home.titles(40)
+        assert len(home.sent) == 1
+
+
+async def test_what_a_health_check_printed_is_in_the_problem_and_not_in_its_message(opened) -> None:
+    reason, cause = with_output("health check failed: psql ended with exit code 2", "no table customers")
+    async with opened() as (home, client):
+        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        (replica,) = await started(client, {**SERVICE, "name": "db", "health": {"command": ["psql"]}})
+        await client.parts.observe(replica, AssignmentState.RUNNING, reason=reason, cause=cause)
+        assert await home.titles(40) == ["db is unhealthy"]
+        assert (await listed(client))[0]["detail"] == reason
+        assert home.sent[0].body.startswith("health check failed: psql ended with exit code 2\n")
+
+
+async def test_a_message_that_is_refused_does_not_block_later_ones(opened) -> None:
+    async with opened() as (home, _):
+        home.failure, home.notes = "error=400", [Note("a", "first", kind=ProblemKind.BACKUP_MISSED)]
+        assert await home.titles(10) == []
+        assert [note.summary for note in home.services.outbox.notes()] == ["notifications do not reach phone"]
+        home.failure, home.notes = "", [*home.notes, Note("b", "second", kind=ProblemKind.BACKUP_MISSED)]
+        assert await home.titles(10) == ["second"]
+        assert home.services.outbox.notes() == []

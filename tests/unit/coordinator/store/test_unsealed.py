@@ -16,6 +16,7 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply.dispatch import decode
 from swarmlet.coordinator.store.encryption_migration import as_written, holds_sealed, open_sealed
 from swarmlet.errors import SwarmletError
+from tests import trees
 from tests.fakes.history import Bench, dump, init, submit
 
 KEYS = DataKeys.new()
@@ -117,7 +118,7 @@ def test_keys_of_another_cluster_are_refused(old: Path) -> None:
 @pytest.mark.parametrize("end", ["clean", "killed"])
 def test_the_first_releases_database_is_sealed(tmp_path: Path, end: str) -> None:
     with tarfile.open(RELEASED) as archive:
-        archive.extractall(tmp_path, filter="data")
+        trees.unpack(archive, tmp_path)
     place = tmp_path / "coordinator"
     shutil.move(tmp_path / "store-c0fc4cf" / end / "coordinator", place)
     path = place / "cluster.db"

@@ -156,7 +156,7 @@ NOBODY = "containers have few privileges, even as root"
     ],
 )
 def test_what_a_failed_program_wanted_is_explained(output: str, said: str) -> None:
-    assert exit_states.hint(output.encode()) == said
+    assert exit_states.hint(output.encode()).text == said
 
 
 @given(st.binary(max_size=300))
@@ -191,7 +191,7 @@ def test_an_engine_that_does_not_see_what_the_agent_has_is_told_with_the_option(
 )
 def test_an_image_that_wants_root_is_told_with_the_command_that_allows_it(output: str) -> None:
     program = exit_states.Program("/init", "pi-1", lacks_root=True)
-    said = exit_states.hint(output.encode(), program)
+    said = exit_states.hint(output.encode(), program).text
     assert said.endswith("this node does not allow: stratoswarm nodes grant pi-1 --allow root")
-    assert "nodes grant" not in exit_states.hint(output.encode(), program._replace(lacks_root=False))
-    assert not exit_states.hint(b"the rooted tree is no address", program)
+    assert "nodes grant" not in exit_states.hint(output.encode(), program._replace(lacks_root=False)).text
+    assert not exit_states.hint(b"the rooted tree is no address", program).text

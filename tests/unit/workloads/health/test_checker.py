@@ -32,6 +32,13 @@ class Engineless(FakeRun):
         raise error("SWL-503", detail="there is no socket")
 
 
+def noting(told: list[str]):
+    async def note(reason: str, _output: str) -> None:
+        told.append(reason)
+
+    return note
+
+
 def test_no_replica_is_given_up_because_its_engine_is_away() -> None:
     async def act() -> None:
         run = Engineless(Job(assignment(image="img"), Resources()), LogBuffer(), stubborn=False)
@@ -71,7 +78,7 @@ def test_a_check_that_only_tells_reports_each_change_once_and_never_ends() -> No
                     check,
                     well=False,
                     is_well=lambda: told.append("well"),
-                    unwell=told.append,
+                    unwell=noting(told),
                     given_up=pytest.fail,
                 )
             )
@@ -91,9 +98,9 @@ def test_a_replica_without_a_port_or_a_network_says_so() -> None:
 
     async def act() -> None:
         run = Alone(Job(assignment(), Resources()), LogBuffer(), stubborn=False)
-        assert await check_once(run, HealthCheck(http="/")) == "GET / cannot be asked: it has no port"
+        assert await check_once(run, HealthCheck(http="/")) == ("GET / cannot be asked: it has no port", "")
         said = await check_once(run, HealthCheck(tcp=True, port=80))
-        assert said == "port 80 cannot be asked: it has no network"
+        assert said == ("port 80 cannot be asked: it has no network", "")
 
     asyncio.run(act())
 
@@ -105,7 +112,7 @@ async def test_the_second_check_says_alone_whether_a_replica_is_healthy_and_the_
         async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
             return Exit(code=codes[command[0]])
 
-    def unwell(reason: str) -> None:
+    async def unwell(reason: str, _output: str) -> None:
         told.append(reason)
         codes["ready"] = 0
 
@@ -116,7 +123,7 @@ async def test_the_second_check_says_alone_whether_a_replica_is_healthy_and_the_
     run = Both(Job(assignment(image="img"), Resources()), LogBuffer(), stubborn=False)
     ready = ReadyCheck(command=("ready",), every_s=0.01, retries=1)
     check = HealthCheck(command=("alive",), every_s=0.001, retries=1, start_s=0.0, ready=ready)
-    watching = watch(run, check, well=False, is_well=is_well, unwell=unwell, given_up=told.append)
+    watching = watch(run, check, well=False, is_well=is_well, unwell=unwell, given_up=noting(told))
     await asyncio.wait_for(watching, 20)
     failed = "health check failed: {} ended with exit code {}".format
     assert told == [failed("ready", 1), "well", failed("alive", 2)]

@@ -101,7 +101,7 @@ def test_a_real_server_answers_about_itself_and_its_services() -> None:
 
     async def ask(port: int, service: str) -> str | None:
         run = Local(Job(assignment(), Resources()), LogBuffer(), stubborn=False)
-        return await check_once(run, HealthCheck(grpc=True, service=service, port=port, timeout_s=60))
+        return (await check_once(run, HealthCheck(grpc=True, service=service, port=port, timeout_s=60))).text
 
     words = [os.environ["GRPC_PYTHON"], "-c", SERVER]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:

@@ -104,6 +104,11 @@ def test_no_path_says_more_than_a_path(path: str) -> None:
 
 
 def test_a_command_says_why_with_its_last_words() -> None:
-    assert rules.command_wrong(Exit(code=0), b"fine\n") == ""
-    assert rules.command_wrong(Exit(code=2), b"a\nno response\n\n") == "ended with exit code 2: no response"
-    assert rules.command_wrong(Exit(signal=9, out_of_memory=False), b"").startswith("ended with killed by")
+    assert rules.command_wrong(Exit(code=0), b"fine\n") == ("", "")
+    assert rules.command_wrong(Exit(code=2), b"a\nno response\n\n") == (
+        "ended with exit code 2",
+        "no response",
+    )
+    assert rules.command_wrong(Exit(signal=9, out_of_memory=False), b"").text.startswith(
+        "ended with killed by"
+    )

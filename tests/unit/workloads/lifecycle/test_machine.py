@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import OnPartition, RestartPolicy
@@ -196,7 +197,7 @@ def test_a_failure_that_may_pass_is_tried_again_only_when_restarts_are_wanted(
 
 @pytest.mark.parametrize("code", ["SWL-301", "SWL-503", "SWL-508"])
 def test_a_task_waits_with_a_fault_of_its_node_until_another_could_have_taken_it(code: str) -> None:
-    fault = ev.Failed(-1, f"{code}: it does not work", passing=True)
+    fault = ev.Failed(-1, f"{code}: it does not work", passing=True, cause=Cause(CauseKind.ERROR, code))
     one, _ = drive(replica(restart=RestartPolicy.NEVER), ev.Begin(), fault)
     for _ in range(6):
         assert one.phase is Phase.BACKING_OFF

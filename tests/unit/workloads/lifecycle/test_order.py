@@ -26,7 +26,8 @@ def made(name: str, app: str = "shop", state: AssignmentState = STATES.ASSIGNED,
 
 
 def waits_for(replica: Replica, replicas: list[Replica]) -> str | None:
-    return Order(replicas).why_waiting(replica)
+    hold = Order(replicas).why_waiting(replica)
+    return hold and hold.reason
 
 
 @pytest.mark.parametrize(

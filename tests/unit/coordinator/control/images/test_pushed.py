@@ -10,6 +10,7 @@ import pytest
 
 from swarmlet.coordinator.control.images.pushed import with_other_tags
 from swarmlet.errors import error
+from swarmlet.model.causes import Cause
 from swarmlet.model.views import WorkloadView
 from tests.unit.coordinator.api.test_api import api
 
@@ -30,7 +31,9 @@ async def test_an_image_that_cannot_be_pulled_is_told_with_the_tag_that_there_is
     view = msgspec.convert(made, WorkloadView)
     assert await with_other_tags(Pushed(), view) is view  # type: ignore[arg-type]
     why = str(error("SWL-502", image=image, detail="pull access denied"))
-    shown = await with_other_tags(Pushed(), msgspec.structs.replace(view, reason=why))  # type: ignore[arg-type]
+    shown = await with_other_tags(
+        Pushed(), msgspec.structs.replace(view, reason=why, cause=Cause(code="SWL-502"))
+    )  # type: ignore[arg-type]
     assert ("tiny:1" in shown.reason, "tiny:1" in (shown.remedy or "")) == (told, told)
     assert why in shown.reason
     assert "tiny:0" not in shown.reason

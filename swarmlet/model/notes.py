@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from swarmlet.model.problems import ProblemKind
 
@@ -12,7 +12,8 @@ class Note(NamedTuple):
     """One note; as text it is the sentence of ``cluster status``.
 
     Attributes:
-        key: Names its cause while that lasts, whatever numbers and reasons change.
+        key: Names its cause while that lasts, whatever numbers and reasons change. Dismissals and
+            notifications are stored by it, so it never changes, not even one that reads like a sentence.
         summary: What is wrong.
         detail: The reason.
         step: What to do; two spaces stand before a command.
@@ -32,7 +33,8 @@ class Note(NamedTuple):
         return self.summary + detail + step
 
 
-def notes_of(source: str, sentences: Iterable[str]) -> list[Note]:
-    """Return sentences of one source as notes; what stands before a first colon names each cause."""
-    parts = (sentence.partition(": ") for sentence in sentences)
-    return [Note(f"{source}:{summary}", summary, detail) for summary, _, detail in parts]
+class HasNotes(Protocol):
+    """A part of the coordinator that reports its own problems."""
+
+    def notes(self) -> Iterable[Note]:
+        """Return what is wrong with it now."""

@@ -1,0 +1,120 @@
+"""Finds what a workload's state does not show: crash loops, failing checks and runs, closed ports. Pure."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Sequence
+from typing import Final
+
+from swarmlet.clock import spoken
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.coordinator.views.schedules import last_failure
+from swarmlet.model.causes import Cause, CauseKind, Why, cause_of
+from swarmlet.model.names import few
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.workload import WorkloadSpec, served_ports
+
+#: Milliseconds that a program has to open its ports before it counts as unreachable.
+LISTEN_MS: Final = 20_000
+#: Milliseconds after which the reason says that it does not listen yet.
+_MENTION_MS: Final = 3_000
+#: A program without ports that exits with 0 after so many milliseconds may be meant to.
+_BY_DESIGN_MS: Final = 60_000
+_ACTIVE: Final = frozenset({WorkloadState.STARTING, WorkloadState.RUNNING})
+
+
+class Condition(enum.StrEnum):
+    """What a workload shows in place of ``running``, ``starting`` or ``scheduled``."""
+
+    RESTARTING = "restarting"
+    UNHEALTHY = "unhealthy"
+    UNREACHABLE = "unreachable"
+    FAILING = "failing"  # the last run of its schedule has failed
+
+
+def with_condition(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
+) -> WorkloadStatus:
+    """Return a status with its condition, and with the reason for that."""
+    if status.state is WorkloadState.SCHEDULED and last_failure(cluster, row):
+        return status._replace(condition=Condition.FAILING)
+    if status.state not in _ACTIVE or row.spec.mode in {Mode.CRON, Mode.BATCH}:
+        return status
+    present = present_replicas(cluster, row)
+    tried = [
+        (one, cluster.listening.get(one.assignment_id))
+        for one in present
+        if one.state is AssignmentState.RUNNING
+    ]
+    silent = [record for record, listens in tried if listens is False]
+    listens = any(listens for _, listens in tried) or (False if silent else None)
+    status = status if listens is None else status._replace(listens=listens)
+    if looping := next((one for one in present if is_looping(one, row.spec, now_ms)), None):
+        status = status._replace(condition=Condition.RESTARTING)
+        return (
+            status if cause_of(looping).retry_s is not None else status.because(*why_looping(looping, now_ms))
+        )
+    if unhealthy := next(filter(is_unhealthy, present), None):
+        return status.because(unhealthy.reason, cause_of(unhealthy))._replace(condition=Condition.UNHEALTHY)
+    return _with_silent(status, row, silent, now_ms) if silent else status
+
+
+def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[AssignmentRecord]:
+    """Return the wanted replicas that have not ended, on nodes that are in contact."""
+    latest = filter(None, map(cluster.latest(row.workload_id).get, row.numbers))
+    live = ((one, cluster.nodes.get(one.node_uid)) for one in latest if is_live(one) and not one.stop)
+    return [record for record, node in live if node and node.state in HEARD_OF]
+
+
+def is_looping(record: AssignmentRecord, spec: WorkloadSpec, now_ms: int) -> bool:
+    """Return whether a replica keeps exiting, and is not meant to."""
+    exits = record.exits
+    if exits is None or not exits.is_loop(now_ms):
+        return False
+    serves = spec.ports or spec.domains or spec.health
+    return bool(serves) or exits.exit_code != 0 or exits.ran_ms < _BY_DESIGN_MS
+
+
+def why_looping(record: AssignmentRecord, now_ms: int) -> Why:
+    """Return how often a replica has exited, and how it did last."""
+    if (exits := record.exits) is None:
+        return Why()
+    last = f"last {spoken(max(0, now_ms - exits.at_ms) / 1000)} ago" + (exits.reason and f": {exits.reason}")
+    times = "once" if exits.count == 1 else f"{exits.count} times"
+    return Why(
+        f"replica {record.replica} exited {times}, {last}", Cause(exits.cause.kind, output=exits.cause.output)
+    )
+
+
+def is_unhealthy(record: AssignmentRecord) -> bool:
+    """Return whether a replica runs on although its health check has used up its retries."""
+    return record.state is AssignmentState.RUNNING and cause_of(record).kind == CauseKind.CHECK_FAILED
+
+
+def _with_silent(
+    status: WorkloadStatus, row: WorkloadRecord, silent: Sequence[AssignmentRecord], now_ms: int
+) -> WorkloadStatus:
+    """Return the status of a workload with replicas that do not listen."""
+
+    def waited_ms(record: AssignmentRecord) -> int:
+        has_exited = record.exits is not None and record.exits.is_recent(now_ms)
+        return now_ms - (record.created_ms if has_exited else record.state_since_ms)
+
+    record = max(silent, key=waited_ms)
+    if waited_ms(record) < _MENTION_MS:
+        return status
+    is_late, numbers = waited_ms(record) >= LISTEN_MS, [str(port) for port in served_ports(row.spec) if port]
+    ports = (
+        f"port {few(numbers, 3)}"
+        if numbers
+        else "its port"
+        if row.spec.kind.has_own_network
+        else "$SWARM_PORT"
+    )
+    reason = f"replica {record.replica} does not listen on {ports}{'' if is_late else ' yet'}"
+    status = status.because("; ".join(filter(None, (reason, status.reason))), Cause(CauseKind.NOT_LISTENING))
+    return status._replace(condition=Condition.UNREACHABLE) if is_late and not status.listens else status

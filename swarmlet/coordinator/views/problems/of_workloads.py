@@ -1,0 +1,225 @@
+"""Finds the symptoms of workloads. A workload has one until it works again. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_replaced, shown_name
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF
+from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
+from swarmlet.coordinator.views.conditions import LISTEN_MS, Condition, why_looping
+from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
+from swarmlet.coordinator.views.schedules import last_failure, missed_run
+from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.node_conditions import NODE_FAULTS
+from swarmlet.model.problems import AffectedWorkload, ProblemKind
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.workload import ends_by_itself
+
+#: Milliseconds after which a workload that is still starting counts as waiting.
+START_MS: Final = 300_000
+#: The start of the group of workloads that one node has interrupted.
+ON_NODE: Final = "on-node:"
+_QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
+#: The problems that a missing part of an application causes in the other parts.
+_KNOCK_ON: Final = frozenset({ProblemKind.WORK_DOWN, ProblemKind.WORK_AILING, ProblemKind.WORK_UNREACHABLE})
+_LOGS, _WHY = "see its logs:  stratoswarm logs", "stratoswarm why"
+
+
+class _Trouble(NamedTuple):
+    """What is wrong with a workload itself; ``group`` is set if others may have the same cause."""
+
+    kind: ProblemKind
+    detail: str
+    command: str
+    cause: Cause = NO_CAUSE
+    summary: str = ""
+    group: str = ""
+
+
+def of_addresses(
+    cluster: ClusterState,
+    row: WorkloadRecord,
+    status: WorkloadStatus,
+    broken: Iterable[tuple[str, str]],
+    now_ms: int,
+) -> Iterator[Symptom]:
+    """Yield a symptom for each address, with its reason, that does not lead to a workload that runs."""
+    if status.state is not WorkloadState.RUNNING or now_ms - status.since_ms < LISTEN_MS:
+        return
+    workload = _affected(cluster, row, status)
+    for address, why in dict(broken).items():
+        yield Symptom(
+            f"address:{row.workload_id}:{address}",
+            ProblemKind.WORK_UNREACHABLE,
+            why,
+            why,
+            f"{_WHY} {workload.name}",
+            workload=workload,
+            old_key=f"address:{row.workload_id}:{sha256_hex(why.encode())[:16]}",
+        )
+
+
+def of_workload(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
+) -> Iterator[Symptom | Stranded]:
+    """Yield the symptoms of a workload, unless somebody has stopped or replaced it."""
+    if row.stopping or status.state in _QUIET or is_replaced(cluster, row):
+        return
+    workload = _affected(cluster, row, status)
+    failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas
+    if failed is not None:
+        yield _of_update(row, workload)
+    latest = cluster.latest(row.workload_id)
+    current = [latest[number] for number in row.numbers if number in latest]
+    away = {one.node_uid for one in current if one.state not in ENDED_ITSELF and _is_away(cluster, one)}
+    if away:
+        yield Stranded(workload, frozenset(away))
+    if row.spec.mode is Mode.CRON:
+        yield from _of_schedule(cluster, row, workload, now_ms, is_stranded=bool(away))
+    present = [record for record in current if record.node_uid not in away and record.version != failed]
+    present = [one for one in present if one.version == row.version or one.state not in ENDED_ITSELF]
+    is_of_update = any(record.version == failed for record in current)
+    trouble = _of_replicas(row, status, present, now_ms)
+    trouble = trouble or (None if is_of_update else _of_condition(status))
+    trouble = trouble or (None if away else _of_waiting(row, status, now_ms))
+    if trouble is None:
+        return
+    key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
+    has_restarted = any(record.restarts for record in present)  # each try has another time
+    yield Symptom(
+        key,
+        trouble.kind,
+        trouble.group or key,
+        trouble.detail,
+        f"{trouble.command} {workload.name}",
+        None if has_restarted and status.state is not WorkloadState.FAILED else status.since_ms,
+        workload=workload,
+        summary=trouble.summary.format(workload.name),
+        cause=trouble.cause,
+    )
+
+
+def is_starting(status: WorkloadStatus, now_ms: int) -> bool:
+    """Return whether it is too early to say that a workload works."""
+    is_new = status.state is WorkloadState.RUNNING and now_ms - status.since_ms < LISTEN_MS
+    return is_new or status.state is WorkloadState.STARTING
+
+
+def with_outages(cluster: ClusterState, found: Sequence[Symptom | Stranded]) -> Iterator[Symptom | Stranded]:
+    """Blame a node that is away for the troubles of an application that has lost a whole service with it."""
+
+    def app_of(workload: AffectedWorkload | None) -> str:
+        row = cluster.workloads.get(workload.workload_id) if workload else None
+        return row.spec.app if row else ""
+
+    lost = defaultdict[str, frozenset[str]](frozenset)
+    for one in found:
+        if isinstance(one, Stranded) and not one.workload.running and (app := app_of(one.workload)):
+            lost[app] |= one.node_uids
+    for one in found:
+        is_knock_on = isinstance(one, Symptom) and one.kind in _KNOCK_ON and app_of(one.workload) in lost
+        yield Stranded(one.workload, lost[app_of(one.workload)]) if is_knock_on and one.workload else one
+
+
+def _affected(cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus) -> AffectedWorkload:
+    return AffectedWorkload(row.workload_id, shown_name(cluster, row.spec), status.running, row.wanted)
+
+
+def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
+    node = cluster.nodes.get(record.node_uid)
+    return node is not None and node.state in AWAY
+
+
+def _of_update(row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
+    rollout = row.rollout
+    serves = f"; version {row.version} serves" if workload.running and row.version != rollout.failed else ""
+    return Symptom(
+        f"update:{row.workload_id}:{rollout.failed}",
+        ProblemKind.UPDATE_FAILED,
+        row.spec.app or row.workload_id,
+        rollout.reason + serves,
+        f"{_LOGS} --previous {workload.name}",
+        rollout.since_ms,
+        workload=workload,
+        cause=cause_of(rollout),
+    )
+
+
+def _of_schedule(
+    cluster: ClusterState, row: WorkloadRecord, workload: AffectedWorkload, now_ms: int, *, is_stranded: bool
+) -> Iterator[Symptom]:
+    """Yield the symptom of a schedule until one of its runs succeeds; a node that is away runs it unseen."""
+    missed = None if is_stranded else missed_run(cluster, row, now_ms)
+    if (setback := missed or last_failure(cluster, row)) is None:
+        return
+    key, name = f"schedule:{row.workload_id}", workload.name
+    yield Symptom(
+        key,
+        ProblemKind.WORK_FAILED,
+        key,
+        setback.reason,
+        f"{_WHY if missed else _LOGS} {name}",
+        setback.since_ms,
+        workload=workload,
+        summary=f"{name} has missed a scheduled run" if missed else f"The last run of {name} failed",
+    )
+
+
+def _of_replicas(
+    row: WorkloadRecord, status: WorkloadStatus, present: Sequence[AssignmentRecord], now_ms: int
+) -> _Trouble | None:
+    """Return the trouble of a workload with a replica that has failed, or is between two runs."""
+    is_cron = row.spec.mode is Mode.CRON
+    is_down = not (status.running or ends_by_itself(row.spec) or is_cron)
+    if status.state is WorkloadState.FAILED:
+        kind = ProblemKind.WORK_DOWN if is_down and present else ProblemKind.WORK_FAILED
+        return _Trouble(kind, status.reason, _LOGS, status.cause)
+    for record in present:
+        is_restarting = record.state is AssignmentState.PREPARING and record.restarts and not is_cron
+        if is_restarting or record.state is AssignmentState.FAILED:
+            kind, cause = ProblemKind.WORK_DOWN if is_down else ProblemKind.WORK_AILING, cause_of(record)
+            is_looping = status.condition == Condition.RESTARTING
+            detail = f"replica {record.replica}: {record.reason or 'it is starting again'}"
+            if is_looping and not record.reason:
+                detail, cause = why_looping(record, now_ms)
+            is_own = is_looping or cause.kind in CRASHES or (cause.code and cause.code not in NODE_FAULTS)
+            summary = "{} keeps restarting" if is_looping and not is_down else ""
+            return _Trouble(kind, detail, _LOGS, cause, summary, "" if is_own else ON_NODE + record.node_uid)
+    return None
+
+
+def _of_condition(status: WorkloadStatus) -> _Trouble | None:
+    """Return the trouble of a workload whose replicas run, and do not work."""
+    kind, reason, cause = ProblemKind.WORK_AILING, status.reason, status.cause
+    match status.condition:
+        case Condition.RESTARTING:
+            kind = ProblemKind.WORK_DOWN if status.listens is False else kind
+            return _Trouble(kind, reason, _LOGS, cause, "{} keeps restarting")
+        case Condition.UNHEALTHY:
+            kind = kind if status.running else ProblemKind.WORK_DOWN
+            return _Trouble(kind, reason, _LOGS, cause, "{} is unhealthy")
+        case Condition.UNREACHABLE:
+            return _Trouble(ProblemKind.WORK_UNREACHABLE, reason, _LOGS, cause)
+    return None
+
+
+def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Trouble | None:
+    """Return the trouble of a workload that waits, or of which its node or its update says something."""
+    is_old = now_ms - status.since_ms > START_MS
+    if status.state is WorkloadState.PENDING or (status.state is WorkloadState.STARTING and is_old):
+        return _Trouble(ProblemKind.WORK_WAITS, status.reason, _WHY, status.cause, group=status.reason)
+    is_early = (status.cause.kind == CauseKind.CHECK_PENDING and not is_old) or (
+        status.cause.kind == CauseKind.NOT_LISTENING and now_ms - status.since_ms < LISTEN_MS
+    )
+    is_steady = status.state is WorkloadState.RUNNING and not (ends_by_itself(row.spec) or row.rollout.active)
+    if is_early or not status.reason or not (is_steady or row.rollout.obstacle):
+        return None
+    summary = "The update of {} is held up" if row.rollout.obstacle else ""
+    return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary)

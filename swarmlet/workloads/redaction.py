@@ -1,0 +1,69 @@
+"""Takes the values of secrets and variables out of what a program has printed. Pure.
+
+A program may print a value whole, cut off, encoded, or only the password of a URL. So a text loses each
+longer piece that it has in common with a value, and each whole short value or password.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Collection, Iterator
+from itertools import groupby
+from typing import Final
+from urllib.parse import quote, quote_plus, unquote
+
+from swarmlet.model.text import HIDDEN
+
+#: A piece of so many characters is hidden wherever a value has it.
+_PIECE: Final = 8
+#: Shorter variables are not looked for: nearly every line has a 1 or an "on".
+_SHORTEST_VARIABLE: Final = 4
+#: Longer values are files, which no program encodes into one line.
+_LONGEST_ENCODED: Final = 4096
+#: The passwords in URLs and in connection strings.
+_PASSWORDS: Final = re.compile(
+    r"""://[^\s:/@]{0,200}:([^\s@]{1,200})@|(?:pass\w{0,4}|pwd|secret|token|key)["']? ?[=:] ?["']?([^\s"'&;,]{1,200})""",  # noqa: E501
+    re.IGNORECASE,
+)
+
+
+def redacted(text: str, secrets: Collection[str], variables: Collection[str]) -> str:
+    """Return a short text with ``(sealed)`` in place of what it has of these values."""
+    values = {value.strip() for value in secrets} | {
+        one for one in variables if len(one) >= _SHORTEST_VARIABLE
+    }
+    passwords = {password for value in values for password in _passwords_in(value)}
+    forms = {form for value in values | passwords if value for form in _forms_of(value)}
+    everything, is_hidden = "\0".join(forms), [False] * len(text)
+    spans = [
+        (at, at + _PIECE) for at in range(len(text) - _PIECE + 1) if text[at : at + _PIECE] in everything
+    ]
+    for form in (form for form in forms if len(form) < _PIECE and form in text):
+        spans += (found.span() for found in re.finditer(rf"(?<![^\W_]){re.escape(form)}(?![^\W_])", text))
+    spans += (found.span(1) for found in _PASSWORDS.finditer(text) if found[1])
+    if len(text) >= _SHORTEST_VARIABLE and text in everything:
+        spans.append((0, len(text)))
+    for start, end in spans:
+        is_hidden[start:end] = [True] * (end - start)
+    runs = groupby(zip(is_hidden, text, strict=True), key=lambda pair: pair[0])
+    return "".join(HIDDEN if hidden else "".join(letter for _, letter in run) for hidden, run in runs)
+
+
+def _passwords_in(value: str) -> Iterator[str]:
+    for found in _PASSWORDS.finditer(value):
+        yield from (found[1], unquote(found[1])) if found[1] else (found[2],)
+
+
+def _forms_of(value: str) -> Iterator[str]:
+    """Yield a value as it is, and as URLs, JSON, base64 and hex have it."""
+    yield value
+    if len(value) > _LONGEST_ENCODED:
+        return
+    raw = value.encode(errors="replace")
+    yield from (quote(raw, safe=""), quote_plus(raw), json.dumps(value)[1:-1], raw.hex())
+    yield base64.b64encode(raw).decode()
+    for shift in (1, 2):  # behind other bytes, as in ``user:password``
+        if len(shifted := base64.b64encode(bytes(shift) + raw)[shift + 1 :].decode()) >= _PIECE:
+            yield shifted

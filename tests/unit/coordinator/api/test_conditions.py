@@ -1,0 +1,228 @@
+"""What is broken is a problem until it works again, and ``ps`` and ``problems`` agree on it."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+
+from swarmlet.clock import SystemClock
+from swarmlet.coordinator.store.commands import ReportObserved
+from swarmlet.model.causes import Cause, CauseKind
+from swarmlet.model.features import names
+from swarmlet.model.membership import NodeState
+from swarmlet.model.runs import Ran
+from swarmlet.model.states import AssignmentState as State
+from swarmlet.model.workload import Observation
+from swarmlet.workloads.health.rules import with_output
+from tests.unit.coordinator.api.test_api import WORK, Client, api
+from tests.unit.coordinator.api.test_problems import SERVICE, listed, replicas, started, summaries, turn
+
+EXITED = {
+    "reason": "exit code 1; starts again in 1 s",
+    "exit_code": 1,
+    "cause": Cause(CauseKind.EXITED, retry_s=1),
+}
+WEB = {**SERVICE, "name": "web", "ports": [{"publish": 18080}]}
+
+
+@pytest.fixture
+def later(monkeypatch):
+    """A function that turns the clock ahead by some seconds."""
+    real, ahead = SystemClock.wall_ms, [0]
+    monkeypatch.setattr(SystemClock, "wall_ms", lambda self: real(self) + ahead[0] * 1000)
+    return lambda seconds: ahead.__setitem__(0, ahead[0] + seconds)
+
+
+@contextlib.asynccontextmanager
+async def cluster(tmp_path, *nodes: str):
+    async with api(tmp_path) as client:
+        client.uids = [await client.parts.join(name) for name in nodes or ["pi"]]
+        for uid in client.uids:
+            client.parts.cluster.put_features(uid, names())
+        yield client
+
+
+async def observe(client: Client, key: str, state: State, **given) -> None:
+    parts, record = client.parts, client.parts.cluster.assignments[key]
+    now_ms = parts.clock.wall_ms()
+    seen = Observation(key, record.epoch, record.sequence + 1, state, now_ms, **given)
+    await parts.apply(ReportObserved, at_ms=now_ms, node_uid=record.node_uid, observations=(seen,))
+
+
+async def shown(client: Client) -> tuple[list[str], list[str]]:
+    rows = (await client.ask("GET", "/v1/workloads?view=brief"))[1]["items"]
+    return [row["condition"] or row["state"] for row in rows], await summaries(client)
+
+
+@pytest.mark.parametrize("old_agent", [False, True])
+@pytest.mark.parametrize("period_s", [2, 30, 3600])
+async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, period_s, old_agent) -> None:
+    exited = {name: value for name, value in EXITED.items() if not (old_agent and name == "cause")}
+    async with cluster(tmp_path) as client:
+        (key,) = await started(client, {**SERVICE, "name": "git"})
+        for restarts in range(1, 6):
+            later(period_s)
+            if restarts > 3:
+                assert await shown(client) == (["restarting"], ["git keeps restarting"])
+            await observe(client, key, State.PREPARING, restarts=restarts, **exited)
+            await observe(client, key, State.PREPARING, restarts=restarts)
+            assert not (await listed(client))[0]["detail"].endswith(": ")
+            await observe(client, key, State.RUNNING, restarts=restarts)
+        (problem,) = await listed(client)
+        assert problem["detail"] == "replica 0 exited 5 times, last 0 s ago: exit code 1"
+        assert problem["cause"] == {"kind": "exited"}
+        later(3 * period_s + 35)
+        assert await shown(client) == (["running"], [])
+
+
+async def test_restarts_that_the_node_caused_are_one_problem_and_no_loop(tmp_path) -> None:
+    removed = {"reason": "its container was removed", "cause": Cause(CauseKind.INTERRUPTED, retry_s=1)}
+    async with cluster(tmp_path) as client:
+        keys = [(await started(client, {**SERVICE, "name": name}))[0] for name in ("db", "web")]
+        for restarts in (1, 2, 3):
+            for key in keys:
+                await observe(client, key, State.PREPARING, restarts=restarts, **removed)
+            assert await summaries(client) == ["db, web are down"]
+            for key in keys:
+                await observe(client, key, State.RUNNING, restarts=restarts)
+            assert await shown(client) == (["running"] * 2, [])
+
+
+async def test_a_replica_that_a_new_agent_finds_again_keeps_its_age(tmp_path, later) -> None:
+    async with cluster(tmp_path) as client:
+        (key,) = await started(client, WEB)
+        since_ms = client.parts.cluster.assignments[key].state_since_ms
+        later(300)
+        await observe(client, key, State.RUNNING)
+        assert (await client.ask("GET", "/v1/workloads/web"))[1]["since_ms"] == since_ms
+
+
+async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path) -> None:
+    reason, cause = with_output("health check failed 3 times: psql ended with exit code 2", "no response")
+    async with cluster(tmp_path) as client:
+        (key,) = await started(
+            client, {**SERVICE, "name": "db", "health": {"command": ["psql"], "restart": False}}
+        )
+        assert await shown(client) == (["starting"], [])
+        await observe(client, key, State.RUNNING, reason=reason, cause=cause)
+        assert await shown(client) == (["unhealthy"], ["db is unhealthy"])
+        assert (await listed(client))[0]["kind"] == "work-down"
+        await observe(client, key, State.RUNNING, healthy_ms=1)
+        assert await shown(client) == (["running"], [])
+
+
+async def test_a_schedule_is_a_problem_from_a_failed_or_missed_run_until_one_succeeds(
+    tmp_path, later
+) -> None:
+    async with cluster(tmp_path) as client:
+        _, made = await client.ask(
+            "POST", "/v1/workloads", {**WORK, "name": "dump", "mode": "cron", "schedule": "* * * * *"}
+        )
+        (key,) = await replicas(client, made["workload_id"])
+
+        async def ran(code: int | None) -> None:
+            later(60)
+            now_ms = client.parts.clock.wall_ms()
+            run = Ran(now_ms // 1000, now_ms, f"exit code {code}", code, failed=bool(code))
+            await observe(client, key, State.PREPARING, runs=(run,))
+
+        for code in (0, 1, 1, None):  # the last one was skipped
+            await ran(code)
+        assert await shown(client) == (["failing"], ["The last run of dump failed"])
+        assert (await listed(client))[0]["detail"].endswith("exit code 1 (2 runs in a row have failed)")
+        await ran(0)
+        assert await shown(client) == (["scheduled"], [])
+        await observe(client, key, State.RUNNING)
+        later(700)
+        assert await summaries(client) == ["dump has missed a scheduled run"]
+        await turn(client, client.uids, NodeState.DOWN)
+        assert await summaries(client) == ["pi is down"]
+
+
+async def test_a_service_that_does_not_listen_is_unreachable_after_its_time_to_start(tmp_path, later) -> None:
+    async with cluster(tmp_path) as client:
+        (key,) = await started(client, WEB)
+        client.parts.cluster.listening[key] = False
+        later(10)
+        assert await shown(client) == (["running"], [])
+        later(15)
+        assert await shown(client) == (["unreachable"], ["web cannot be reached"])
+        client.parts.cluster.listening[key] = True
+        assert await shown(client) == (["running"], [])
+
+
+async def deploy(client: Client, *workloads: dict, app: str = "shop") -> list[str]:
+    status, made = await client.ask("POST", "/v1/deployments", {"app": app, "workloads": workloads})
+    assert status < 300, made
+    return [item["workload_id"] for item in made["items"]]
+
+
+async def test_what_fails_for_want_of_a_node_is_part_of_the_problem_of_that_node(tmp_path) -> None:
+    async with cluster(tmp_path, "nas", "pi") as client:
+        pinned = (
+            {**SERVICE, "name": name, "constraints": [f"name=={node}"]}
+            for name, node in (("db", "nas"), ("web", "pi"))
+        )
+        db, web = [(await replicas(client, one))[0] for one in await deploy(client, *pinned)]
+        await observe(client, db, State.RUNNING)
+        await turn(client, client.uids[:1], NodeState.DOWN)
+        await observe(client, web, State.PREPARING, restarts=1, **EXITED)
+        (problem,) = await listed(client)
+        assert (problem["summary"], [one["name"] for one in problem["workloads"]]) == (
+            "nas is down",
+            ["db", "web"],
+        )
+
+
+async def updated(client: Client, *, listened: bool = True, app: str = "shop", **update) -> tuple[str, str]:
+    """Deploy two versions of a service; return the ids of the workload and of the new replica."""
+    web = {**WEB, "update": {"healthy_for_s": 0, "order": "start-first", **update}}
+    (workload_id,) = await deploy(client, web, app=app)
+    (old,) = await replicas(client, workload_id)
+    client.parts.cluster.listening[old] = listened
+    await observe(client, old, State.RUNNING)
+    await deploy(client, {**web, "command": ["other"]}, app=app)
+    return workload_id, (await replicas(client, workload_id, version=2))[0]
+
+
+async def test_a_version_that_never_listens_is_rolled_back_at_its_deadline(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        state = client.parts.cluster
+        workload_id, new = await updated(client, deadline_s=1)
+        state.listening[new] = False
+        await observe(client, new, State.RUNNING)
+        await client.parts.until(lambda: state.workloads[workload_id].version == 1)
+        (problem,) = await listed(client)
+        assert "does not listen on any of its ports; version 1 serves" in problem["detail"]
+        assert problem["cause"] == {"kind": "not-listening"}
+
+
+async def test_the_ports_decide_nothing_if_the_old_version_did_not_listen_either(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        state = client.parts.cluster
+        workload_id, new = await updated(client, listened=False)
+        state.listening[new] = False
+        await observe(client, new, State.RUNNING)
+        await client.parts.until(lambda: not state.workloads[workload_id].changing)
+        assert state.workloads[workload_id].version == 2
+
+
+@pytest.mark.parametrize("app", ["shop", ""])
+async def test_a_service_that_runs_apart_is_rolled_back_when_it_keeps_exiting_after_its_update(
+    tmp_path, app
+) -> None:
+    async with cluster(tmp_path) as client:
+        state = client.parts.cluster
+        workload_id, new = await updated(client, app=app)
+        await observe(client, new, State.RUNNING)
+        await client.parts.until(lambda: not state.workloads[workload_id].changing)
+        for restarts in (1, 2, 3):
+            assert state.workloads[workload_id].version == 2
+            await observe(client, new, State.RUNNING, restarts=restarts - 1)
+            await observe(client, new, State.PREPARING, restarts=restarts, **EXITED)
+        await client.parts.until(lambda: state.workloads[workload_id].version == 1)
+        assert (
+            state.workloads[workload_id].rollout.reason
+            == "soon after its update, replica 1 on pi: exit code 1"
+        )

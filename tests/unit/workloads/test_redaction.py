@@ -1,0 +1,58 @@
+"""What a program prints leaves its node without secrets."""
+
+from __future__ import annotations
+
+import base64
+import json
+from urllib.parse import quote
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from swarmlet.workloads.redaction import redacted
+
+PASSWORD = 'p@ss/w"rd 77!'
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        PASSWORD,
+        PASSWORD[:11],
+        quote(PASSWORD, safe=""),
+        json.dumps(PASSWORD)[1:-1],
+        PASSWORD.encode().hex(),
+        base64.b64encode(PASSWORD.encode()).decode(),
+    ],
+)
+def test_a_secret_is_hidden_in_each_usual_form(form: str) -> None:
+    assert (
+        redacted(f"cannot log in with {form} at db", [f"{PASSWORD}\n"], [])
+        == "cannot log in with (sealed) at db"
+    )
+
+
+@pytest.mark.parametrize("user", ["a", "an", "ana"])
+def test_a_password_is_hidden_in_a_header_for_basic_authentication(user: str) -> None:
+    header = base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
+    assert header[8:] not in redacted(f"Basic {header}", [], [PASSWORD])
+
+
+@pytest.mark.parametrize(
+    ("text", "variable", "shown"),
+    [
+        ("password tiny is wrong", "postgres://app:tiny@db/shop", "password (sealed) is wrong"),
+        ("tiny is wrong", "host=db password=tiny", "(sealed) is wrong"),
+        ("no answer from redis://:unknown@cache", "", "no answer from redis://:(sealed)@cache"),
+        ("1 of 1 on port 80: no response", "1", "1 of 1 on port 80: no response"),
+        ("untrue", "true", "untrue"),
+    ],
+)
+def test_the_rest_of_a_line_stays_readable(text: str, variable: str, shown: str) -> None:
+    assert redacted(text, [], [variable]) == shown
+
+
+@given(st.text(max_size=100), st.text("0123456789@/.", min_size=8, max_size=60), st.text(max_size=100))
+def test_no_long_secret_survives(before: str, secret: str, after: str) -> None:
+    assert secret not in redacted(before + secret + after, [secret], [])
