@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 say() { printf 'setup: %s\n' "$1"; }
 fail() { printf 'setup: %s\n  next: %s\n' "$1" "$2" >&2; exit 2; }
 
-# The system's Python comes first, as in  make install.  It runs the tests a third faster than one that pyenv built.
+# The system's Python comes first, as in  make install.  It needs a third less CPU time than one of pyenv.
 python=${PYTHON:-python3}
 if [ "$python" = python3 ] && /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
   python=/usr/bin/python3

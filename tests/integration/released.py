@@ -52,7 +52,7 @@ def programs(commit: str) -> Programs:
     place = _unpacked(commit)
     # -P: the current directory, where today's package is, does not come first.
     # Without bytecode each of its commands would compile all modules again.
-    start = ("env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPATH={place}", sys.executable, "-P")
+    start = ("env", "PYTHONDONTWRITEBYTECODE=", f"PYTHONPATH={place}", sys.executable, "-P")
     taken = subprocess.run(
         [*start, "-c", "import swarmlet; print(swarmlet.__file__)"],
         capture_output=True,

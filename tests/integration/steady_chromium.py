@@ -15,7 +15,10 @@ import socket
 import struct
 import sys
 
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
+#: The first one needs much less CPU time.
+CHROMIUM = next(
+    filter(None, map(shutil.which, ("chromium-headless-shell", "chromium", "google-chrome"))), None
+)
 #: The number of socket(2), by processor.
 _SOCKET = {"x86_64": 41, "aarch64": 198}
 _LOAD, _SKIP_UNLESS_EQUAL, _RETURN = 0x20, 0x15, 0x06

@@ -178,7 +178,9 @@ class Machine:
             "UserKnownHostsFile=/dev/null",
             "LogLevel=ERROR",
         )
-        ssh = ["ssh", "-F", "/dev/null", "-i", str(roots.key()), "-p", str(self._port), "-oConnectTimeout=10"]
+        ssh = ["ssh", "-F", "/dev/null", "-i", str(roots.key()), "-p", str(self._port)]
+        # That counts the server's greeting too, for which a busy emulated machine may need much longer.
+        ssh.append(f"-oConnectTimeout={120 if check else 10}")
         ssh += ["-tt"] if terminal else []
         ran = subprocess.run(
             [*ssh, *(f"-o{option}" for option in options), f"{user}@127.0.0.1", f"exec 2>&1\n{command}"],
