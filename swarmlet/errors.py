@@ -144,7 +144,7 @@ class _Fields(dict[str, str]):
     def __missing__(self, key: str) -> str:
         if key == "location":
             return f"on the node {self['node']}"
-        return "" if key in {"first", "because"} else "?"
+        return {"first": "", "because": "", "action": "this"}.get(key, "?")
 
 
 _NOTHING_HERE = "nothing was changed on this device"
@@ -1346,7 +1346,7 @@ class Code:
     )
     OUTSIDE_THE_SCOPE: Final = _entry(
         "SWL-716", RefusedError, Exit.REFUSED,
-        "{user} may use the part of the cluster with the label {scope}, and this is for people who may use all of it",
+        "{user} may use the part of the cluster with the label {scope}, and {action} is for people who may use all of it",
         NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {user} ROLE --on all",
     )
     LABEL_OF_A_SCOPE: Final = _entry(

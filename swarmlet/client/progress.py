@@ -12,6 +12,7 @@ from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.membership import NodeState, start_or_remove
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
@@ -157,7 +158,11 @@ def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletE
     if end is End.PAUSED or item.update is None:
         return error(Code.UPDATE_PAUSED, **fields)
     serves = f"{item.running} of {item.wanted} replicas run"
-    first = f"{item.remedy};  or  " if item.remedy else ""
+    remedy = item.remedy
+    away = (one.node for one in item.assignments if one.node_state is NodeState.DOWN)
+    if item.update.obstacle is Obstacle.AWAY and (node := next(away, "")):
+        remedy = start_or_remove(node)
+    first = f"{remedy};  or  " if remedy else ""
     return error(Code.UPDATE_WAITS, **fields, reason=item.update.why, serves=serves, first=first)
 
 

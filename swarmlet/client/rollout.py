@@ -26,12 +26,13 @@ from swarmlet.client.progress import (
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import SwarmletError
-from swarmlet.model.causes import names_error
+from swarmlet.model.causes import cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
-from swarmlet.model.rollout import Obstacle, Phase
+from swarmlet.model.rollout import PROBATION_MS, Obstacle, Phase
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.volumes import LOST
+from swarmlet.model.workload import is_service
 
 _PAUSE_S = 0.3
 #: Seconds that a step of an update may take beyond what its own policy allows.
@@ -89,7 +90,7 @@ def follow(
     began = time.monotonic()
     pending = [_Followed(api, change, is_deployed=is_deployed) for change in changes]
     neighbours = Neighbours(awaited=set(), failed=set())
-    advise, results = wait.push_adviser(reporter), list[Ended]()
+    advise, results = wait.push_adviser(api, reporter), list[Ended]()
     while pending:
         items = {
             one: riding(partial(api.workloads.get, one.told.workload_id), reporter.say)() for one in pending
@@ -108,7 +109,7 @@ def follow(
                 wait.warn_of_replicas(item, reporter)
                 results.append(Ended(followed.told, item, status.said, failure(followed.told, item, status)))
                 yield results[-1]
-                if pending and status.end is End.HOMELESS and names_error(item.reason, LOST):
+                if pending and status.end is End.HOMELESS and cause_of(item).code == LOST:
                     # Those that need it would wait for as long as a person takes to decide.
                     reporter.say("the rest goes on without being watched; look: stratoswarm ps")
                     return
@@ -117,6 +118,12 @@ def follow(
         pending = pending or [_Followed(api, told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)
+    is_updated = any(one.told.change is Change.UPDATE and is_service(one.item.spec) for one in results)
+    if is_deployed and is_updated and not any(one.failure for one in results):
+        minutes = PROBATION_MS // 60_000
+        reporter.say(
+            f"the update can still fail in the next {minutes} minutes:  stratoswarm problems  shows that"
+        )
 
 
 def _taken_back(api: Api, results: Sequence[Ended]) -> list[ChangeView]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -21,6 +21,7 @@ from swarmlet.model.backups import (
     RestoreRequest,
     TransferView,
 )
+from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.sizes import amount
 
 if TYPE_CHECKING:
@@ -29,8 +30,6 @@ if TYPE_CHECKING:
 
 #: Seconds for which a transfer waits for a connection, between two tries, and between two lines of progress.
 _PATIENCE_S, _RETRY_S, _PROGRESS_S = 300.0, 1.0, 5.0
-#: Refusals of moves by a coordinator that is older, or to a user of a part of the cluster.
-_NO_MOVES: Final = (Code.OUTSIDE_THE_SCOPE, "there is no POST /v1/moves")
 
 
 class Progress:
@@ -113,7 +112,7 @@ def begin_move(api: Api, node: str, workload: str = "", replica: int | None = No
     try:
         return next(iter(api.volumes.move(request).items), None)
     except SwarmletError as refusal:
-        if not any(words in str(refusal) for words in _NO_MOVES):
+        if refusal.code != Code.OUTSIDE_THE_SCOPE and not lacks_route(refusal, "POST /v1/moves"):
             raise
         return None
 

@@ -43,7 +43,6 @@ _ELSEWHERE = Code.NOT_THE_LEADER
 _UNSETTLED = Code.LEADER_CHANGED
 #: The refusal while other coordinators fetch files, which takes as long as their lines need.
 _FETCHING = Code.FILES_ON_THEIR_WAY
-_HUNG_UP = "it hung up"
 
 
 class Transport:
@@ -191,7 +190,9 @@ class Transport:
 
     def _hung_up(self, failure: Exception) -> SwarmletError:
         why = str(failure) or "no answer in time"
-        return error(Code.COORDINATOR_NOT_RUNNING, path=self.way.shown, detail=f"{_HUNG_UP} ({why})")
+        return error(
+            Code.COORDINATOR_NOT_RUNNING, path=self.way.shown, detail=f"it hung up ({why})", hung_up=why
+        )
 
     def _elected(self, send: Callable[[], T], *, again: bool = True) -> T:
         """Call ``send``, and with ``again`` repeat it during an election; a refused request changed nothing.
@@ -304,7 +305,7 @@ def _refusing_wrong_arguments(method: Callable[..., T]) -> Callable[..., T]:
 
 def hung_up(failure: SwarmletError) -> bool:
     """Return whether the coordinator accepted a connection and did not complete its answer."""
-    return failure.code == Code.COORDINATOR_NOT_RUNNING and failure.fields["detail"].startswith(_HUNG_UP)
+    return failure.code == Code.COORDINATOR_NOT_RUNNING and "hung_up" in failure.fields
 
 
 def riding(
@@ -418,7 +419,9 @@ def _refusal(body: bytes) -> SwarmletError:
         return error(Code.INTERNAL, detail="the coordinator refused without a reason")
     if refusal.code not in CATALOGUE:
         return error(Code.INTERNAL, detail=f"{refusal.code}: {refusal.what}")
-    if refusal.code == Code.REQUEST_REFUSED and "there is no field" in refusal.what:
+    from swarmlet.model.old_reasons import lacks_field  # noqa: PLC0415 - only after a refusal
+
+    if refusal.code == Code.REQUEST_REFUSED and lacks_field(refusal.what):
         # Commands send only fields of their own version.
         hint = "update the coordinator first (docs/upgrade.md), or leave out what needs that field"
         return error(refusal.code, **{**refusal.fields, "hint": hint})

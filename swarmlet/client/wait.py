@@ -32,7 +32,7 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadVi
     Raises:
         SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`.
     """
-    report_delay = delay_reporter(reporter)
+    report_delay = delay_reporter(api, reporter)
     try:
         item = wait_until(
             lambda: report_delay(api.workloads.get(item.workload_id, wait=Goal.STARTED)),
@@ -79,7 +79,7 @@ def until_over(
         SwarmletError: ``SWL-500`` when nothing of it runs and no node will ever fit, ``SWL-511`` after
             ``limit_s`` seconds.
     """
-    report_state, report_delay = _state_reporter(reporter), delay_reporter(reporter)
+    report_state, report_delay = _state_reporter(reporter), delay_reporter(api, reporter)
 
     goal = Goal.STARTED
 
@@ -150,10 +150,10 @@ def _state_reporter(reporter: Reporter) -> Callable[[WorkloadView], None]:
     return report
 
 
-def delay_reporter(reporter: Reporter) -> Callable[[WorkloadView], WorkloadView]:
+def delay_reporter(api: Api, reporter: Reporter) -> Callable[[WorkloadView], WorkloadView]:
     """Return a function that prints once why a workload is still starting, such as a pull that fails."""
     reported: list[str] = []
-    advise = push_adviser(reporter)
+    advise = push_adviser(api, reporter)
 
     def report(item: WorkloadView) -> WorkloadView:
         if item.state is WorkloadState.STARTING and item.reason and not reported:
@@ -172,7 +172,7 @@ def _placement(item: WorkloadView) -> str:
     return f"{item.name} {verb} {item.state}: {places([newest[number] for number in sorted(newest)])}"
 
 
-def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
+def push_adviser(api: Api, reporter: Reporter) -> Callable[[WorkloadView], None]:
     """Return a function that advises a push once, when nodes try in vain to pull a local image."""
     asked: set[str] = set()
 
@@ -186,9 +186,10 @@ def push_adviser(reporter: Reporter) -> Callable[[WorkloadView], None]:
 
         asked.add(image)
         if has_image(image):
-            reporter.say(
-                f"this machine has {image}; next: stratoswarm image push {image}, then start {item.name} anew"
-            )
+            step = f"stratoswarm image push {image}, then start {item.name} anew"
+            if api.users.me().scope:
+                step = f"put it into a registry, or ask an administrator for  {step}"
+            reporter.say(f"this machine has {image}; next: {step}")
 
     return advise
 
@@ -250,6 +251,8 @@ def late(seconds: float | None, item: WorkloadView) -> SwarmletError:
     """Return the error of a workload that did not get ready in time."""
     state = f"{item.state} ({item.reason})" if item.reason else str(item.state)
     fields = {"workload": item.name, "seconds": f"{seconds or 0:g}", "state": state}
+    if item.remedy:
+        fields["instead"] = item.remedy
     if item.update is None:
         return error(Code.WAIT_OVER, **fields, command="stop")
     # There is a version that works, which no advice may end.

@@ -1,4 +1,4 @@
-"""Finds out whether replicas listen on the ports to which published ports and domains lead.
+"""Finds out whether replicas listen on the ports to which published ports, domains and names lead.
 
 A replica of a service is tried until it accepts one connection, and then left alone: programs log or count
 connections that send nothing. It is tried again only after it has refused a visitor. Nothing is stored.
@@ -20,7 +20,7 @@ from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import PortTarget
-from swarmlet.model.features import NETWORK, STREAMS
+from swarmlet.model.features import MAPS_ROOT, NETWORK, STREAMS
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -70,7 +70,7 @@ class PortChecks:
         """Follow the replicas that a command has changed, or whose workloads it has."""
         self._follow(result.assignments)
         for workload_id in result.workloads:
-            if (row := self._cluster.workloads.get(workload_id)) and (row.spec.ports or row.spec.domains):
+            if (row := self._cluster.workloads.get(workload_id)) and _has_port(row.spec):
                 self._follow(one.assignment_id for one in self._cluster.latest(workload_id).values())
 
     def refused(self, assignment_id: str) -> None:
@@ -86,9 +86,19 @@ class PortChecks:
             if record is None or record.state is not AssignmentState.RUNNING:
                 if key in cluster.listening and not (record and is_live(record)):
                     del cluster.listening[key]
-            elif key not in cluster.listening and _is_server(self._spec_of(record)):
+            elif key not in cluster.listening and self._is_server(record):
                 cluster.listening[key] = None
                 self.refused(key)
+
+    def _is_server(self, record: AssignmentRecord) -> bool:
+        """Return whether a replica should listen for as long as it runs. A task may take one connection."""
+        spec = self._spec_of(record)
+        if not _has_port(spec) or spec.proxy or spec.mode is Mode.CRON or ends_by_itself(spec):
+            return False
+        if spec.domains or served_ports(spec):
+            return True
+        # Many files name a port that nothing uses, so it counts only if an earlier version listened.
+        return bool(spec.port) and self._cluster.workloads[record.workload_id].rollout.port_check
 
     def _spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
         return self._cluster.version(record.workload_id, record.version).spec
@@ -116,13 +126,14 @@ class PortChecks:
         ports = served_ports(spec)
         if not ports or STREAMS not in features:
             return self._is_reported(record) if NETWORK in features else True
+        is_proxied = spec.kind.needs_engine and MAPS_ROOT in features  # else the program itself has accepted
         for port in ports[:_MOST_PORTS]:
             try:
                 async with (
                     self._turns,
                     self._open_stream(record.node_uid, PortTarget(record.assignment_id, port)) as stream,
                 ):
-                    if not (spec.kind.needs_engine and await _closes_at_once(stream)):
+                    if not (is_proxied and await _closes_at_once(stream)):
                         return True
             except (SwarmletError, OSError) as failure:
                 if not isinstance(failure, SwarmletError) or failure.code != Code.PORT_CLOSED:
@@ -130,18 +141,15 @@ class PortChecks:
         return len(ports) > _MOST_PORTS
 
     def _is_reported(self, record: AssignmentRecord) -> bool | None:
-        """Return whether a replica has any port, for a domain that names none, where its node looks."""
+        """Return whether a replica has any port, for a name or a domain without one, where its node looks."""
         if record.workload_id not in self._network.directory.callers:
             return True
         ports = self._network.ports_of(record)
         return None if ports is None else bool(ports)
 
 
-def _is_server(spec: WorkloadSpec) -> bool:
-    """Return whether a workload should listen for as long as it runs. A task may take only one connection."""
-    if not (spec.ports or spec.domains) or spec.proxy or spec.mode is Mode.CRON or ends_by_itself(spec):
-        return False
-    return bool(spec.domains or served_ports(spec))
+def _has_port(spec: WorkloadSpec) -> bool:
+    return bool(spec.ports or spec.domains or spec.port)
 
 
 async def _closes_at_once(stream: NodeStream) -> bool:

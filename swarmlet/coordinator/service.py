@@ -40,6 +40,7 @@ from swarmlet.coordinator.downloads.server import Downloads
 from swarmlet.coordinator.host.addresses import reached_at
 from swarmlet.coordinator.host.listeners import Flood, Listening, ListenOptions, listen
 from swarmlet.coordinator.host.local_agent import LocalAgent
+from swarmlet.coordinator.host.own_address import KnownAddress, OwnAddress
 from swarmlet.coordinator.host.timekeeper import Timekeeper
 from swarmlet.coordinator.http import sockets
 from swarmlet.coordinator.joining.enrollment import Enrollment
@@ -165,7 +166,7 @@ class Coordinator:
         self._stopping = False
         self._ended, self._ending = asyncio.Event(), Ending.TOLD
         self._failure: str | None = None
-        self._listening = Listening()
+        self._listening, self._own_address = Listening(), OwnAddress(config.directory)
         self._marks = contextlib.ExitStack()
         self._notes = list(config.notes)
         self._api_notes: list[Note] = []
@@ -441,6 +442,7 @@ class Coordinator:
         self._listening = listen(self._link.engine, tls, config.options, config.flood, config.directory)
         for bound, use in zip(self._listening.bound, (Use.CLUSTER, Use.SECOND), strict=False):
             self._marks.enter_context(mark(*parse_address(bound), use))
+        self._address()
         self._hub.begin(self._listening.endpoints[0], reached_at(config.options.bind)[0])
 
     def _log_ready(self) -> None:
@@ -515,6 +517,7 @@ class Coordinator:
             history=self._recording.history,
             group=self._group,
             hosts=self._api_hosts,
+            address=self._address,
             take_company=self._restart_in_group,
         )
 
@@ -527,6 +530,9 @@ class Coordinator:
         """Return the best address of each coordinator, this one's first."""
         others = () if self._group is None else self._group.others()
         return (*self._listening.endpoints[:1], *(first for other in others for first in other.endpoints[:1]))
+
+    def _address(self) -> KnownAddress:
+        return self._own_address.follow(self._listening.endpoints, self._clock.wall_ms())
 
     def _api_hosts(self) -> tuple[str, ...]:
         """Return this machine's hosts for API clients, used unless the API port is bound to one address."""

@@ -3,6 +3,7 @@
 The coordinator keeps a table of rows on each node that needs one, and the node reports what listens there.
 """
 
+import enum
 from collections.abc import Collection, Mapping
 from typing import Final
 
@@ -164,6 +165,13 @@ class NetworkHello(Message, frozen=True, tag="network-hello"):
     hosts: tuple[str, ...] = ()
 
 
+class Names(enum.StrEnum):
+    """Why a container finds no names."""
+
+    EARLY = "early"  # it started before there were others, so it may well need none
+    FAILED = "failed"
+
+
 class NetworkReport(Message, frozen=True, tag="network-report"):
     """Node to coordinator: the state of one workload there.
 
@@ -174,6 +182,7 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
         problems: Sentences for people.
         unready: As ``ready`` for the others, where a route leads to them.
         subnet: The network from which its containers get connections by name.
+        names: A value of :class:`Names`, if its containers there do not find other services by name.
     """
 
     workload_id: str
@@ -182,6 +191,7 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
     problems: tuple[str, ...] = ()
     unready: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict)
     subnet: str = ""
+    names: str = ""
 
 
 class ConnectWant(Message, frozen=True, tag="connect-want"):

@@ -96,10 +96,12 @@ def _options(words: deque[str]) -> Iterator[tuple[str, str]]:
         if typed.startswith("--"):
             option, has_value, value = typed[2:].partition("=")
         else:
+            start = 1
+            while start + 1 < len(typed) and _SHORT.get(typed[start]) in _FLAGS and typed[start + 1] != "=":
+                yield _SHORT[typed[start]], ""  # as in -it
+                start += 1
+            typed = f"-{typed[start:]}"
             option, value = _SHORT.get(typed[1:2], ""), typed[2:].removeprefix("=")
-            if option in _FLAGS and value and typed[2] != "=":
-                words.appendleft(f"-{value}")  # as in -it
-                value = ""
             has_value = value
         if not any(option in table for table in (_FLAGS, _SINGLE, _LISTS)):
             shown = typed.partition("=")[0][:40]

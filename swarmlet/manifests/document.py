@@ -50,6 +50,7 @@ _TOKEN: Final = re.compile(
 _MOST_TOKENS: Final = 5 * MOST_VALUES
 _TOO_DEEP: Final = f"it is nested too deep: a file may have {MOST_DEPTH} levels"
 _STRAY: Final = "this line does not belong to what is above it: look at the spaces before it"
+NAME_NOT_TEXT: Final = "a name has to be a text"
 SEVERAL_DOCUMENTS: Final = "there are several documents (---): deploy each from a file of its own"
 #: What the reader of YAML says, and what helps whoever wrote the file.
 _HINTS: Final = (
@@ -359,13 +360,16 @@ class _Tree:
 
     def _map(self, node: MappingNode, path: str) -> dict[str, Value]:
         values: dict[str, Value] = {}
-        merged: list[Node] = []
+        merged: list[MappingNode] = []
         for key, value in node.value:
             line = _line(key)
             if key.tag == "tag:yaml.org,2002:merge":
-                merged.extend(value.value if isinstance(value, SequenceNode) else [value])
+                sources = value.value if isinstance(value, SequenceNode) else [value]
+                merged += (maps := [one for one in sources if isinstance(one, MappingNode)])
+                if len(maps) < len(sources):
+                    self.faults.append(Fault(line, path, "<< takes a map, or a list of them"))
             elif not isinstance(key, ScalarNode):
-                self.faults.append(Fault(line, path, "a name has to be a text"))
+                self.faults.append(Fault(line, path, NAME_NOT_TEXT))
             elif key.value in values:
                 self._check_path(line, join(path, key.value))
                 first = values[key.value].line
@@ -376,10 +380,7 @@ class _Tree:
                 values[key.value] = self._value(value, line, join(path, key.value))
         under: dict[str, Value] = {}
         for source in reversed(merged):  # what stands in the map itself counts, then what was merged first
-            if isinstance(source, MappingNode):
-                under |= self._map(source, path)
-            else:
-                self.faults.append(Fault(_line(source), path, "<< takes a map, or a list of them"))
+            under |= self._map(source, path)
         return under | values if under else values
 
     # ---- TOML

@@ -19,6 +19,14 @@ _DISTINCT_ENDINGS: Final = ("local", "localhost", "internal")
 _HINT: Final = "write shop.example.com, or with the program's port and a path shop.example.com:9000/admin"
 
 
+class WrongFormError(ValueError):
+    """A name or a path that cannot be used; ``fault`` is the message without the example."""
+
+    def __init__(self, fault: str, example: str) -> None:
+        super().__init__(f"{fault}: write {example}")
+        self.fault = fault
+
+
 def domain_of(text: str, *, exact: bool = False) -> Domain:
     """Return the domain that ``NAME[:PORT][/PATH]`` stands for; the port is that of the program.
 
@@ -28,7 +36,7 @@ def domain_of(text: str, *, exact: bool = False) -> Domain:
     address, _, path = re.sub(r"(?i)\Ahttps?://", "", text.strip()).partition("/")
     host, colon, port = address.partition(":")
     if is_ip(host) or host.startswith("["):
-        raise ValueError(f"{address[:45]!r} is an address: write a name such as shop.local")
+        raise WrongFormError(f"{address[:45]!r} is an address", "a name such as shop.local")
     name = normal_name(host)
     if colon and not (re.match(r"[0-9]{1,5}\Z", port) and 0 < int(port) < 65536):
         raise ValueError(f"{text[:60]!r} has no port from 1 to 65535 behind its colon: {_HINT}")
@@ -46,7 +54,9 @@ def normal_name(text: str) -> str:
         name = _in_punycode(name)
     name = name.removesuffix(".")
     if not re.match(DOMAIN, name):
-        raise ValueError(f"{text[:60]!r} is no domain: write a name such as shop.example.com")
+        odd = re.search(r"[^a-z0-9.*-]", name)
+        why = f", which cannot contain {odd[0]!r}" if odd else ""
+        raise WrongFormError(f"{text[:60]!r} is no domain{why}", "a name such as shop.example.com")
     return name
 
 
@@ -80,7 +90,7 @@ def normal_path(text: str, *, exact: bool = False) -> str:
     """
     path = "/" + (text if exact else text.rstrip("/")).removeprefix("/")
     if any(body.faults(Domain, {"name": "any", "path": path})):
-        raise ValueError(f"{path[:60]!r} is no plain path: write /admin, which includes all paths below it")
+        raise WrongFormError(f"{path[:60]!r} is no plain path", "/admin, which includes all paths below it")
     return path
 
 

@@ -151,6 +151,8 @@ def _droppable(project: Project, faults: Collection[Fault]) -> Droppable:
     if not keys:
         return Droppable()
     forbidden, _ = project.refused_keys([fault for fault in faults if fault not in project.asks])
+    if project.unlent:  # or a second refusal would follow
+        keys, forbidden = sorted({*keys, "devices"}), forbidden and sorted({*forbidden, "devices"})
     return Droppable(keys, forbidden, is_all)
 
 

@@ -30,6 +30,7 @@ class CauseKind(enum.StrEnum):
     WAITING = "waiting"  # for the workload in ``fields["name"]``
     BLOCKED = "blocked"  # the workload in ``fields["name"]`` has failed
     NOT_LISTENING = "not-listening"  # it runs, and accepts connections on none of its ports
+    NO_NAMES = "no-names"  # it runs, and does not find other services by name
 
 
 #: The ways in which a program itself fails.

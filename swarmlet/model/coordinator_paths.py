@@ -27,6 +27,8 @@ HISTORY = "history"
 RESTORING = "restoring"
 #: The reason why the coordinator of a data directory ended for good.
 ENDED = "ended.json"
+#: The address at which nodes reached the coordinator last.
+ADDRESS = "address.json"
 LOCK = "coordinator.lock"
 SOCKET = "admin.sock"
 #: The path below which the port for other machines answers kubectl.

@@ -28,7 +28,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     ``detail`` names the differences. ``order`` says which copy goes first in an update. ``nodes`` counts new
     replicas by node, as far as they have one; ``reason`` says why others wait. In a dry run ``unserved`` has
     the published ports that the coordinator could not open now, with the reasons, and ``domains`` has the
-    addresses of the workload's domains, each with why the proxy would not serve it now.
+    addresses of the workload's domains, each with why the proxy would not serve it now. ``left_volumes``
+    are those that it no longer mounts; they keep their data. ``remedy`` is the advice if no node takes it.
     """
 
     name: str
@@ -41,6 +42,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     reason: str = ""
     unserved: dict[int, str] = msgspec.field(default_factory=dict)
     domains: dict[str, str] = msgspec.field(default_factory=dict)
+    left_volumes: tuple[str, ...] = ()
+    remedy: str = ""
 
 
 class DeploymentView(View, frozen=True, kw_only=True):

@@ -51,3 +51,8 @@ NEXT_STATES: dict[NodeState, frozenset[NodeState]] = {
 def may_follow(before: NodeState, after: NodeState) -> bool:
     """Return whether a node in state ``before`` may enter state ``after``."""
     return after in NEXT_STATES[before]
+
+
+def start_or_remove(name: str) -> str:
+    """Return the advice for something that waits for a node which is down."""
+    return f"start {name} again; if it is lost, an administrator runs  stratoswarm nodes rm {name}"

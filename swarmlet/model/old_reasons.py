@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.errors import Code
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.causes import Cause, CauseKind
 
 _RETRY: Final = re.compile(r"; (?:(?:starts|is tried) again in (\d{1,9}) s|is being tried again)\Z")
@@ -76,3 +76,13 @@ def _fields_of(code: str, text: str) -> dict[str, str]:
     """Return the fields of an error that its advice needs."""
     found = re.match(_FIELDS[code], text[len(f"{code}: ") :]) if code in _FIELDS else None
     return found.groupdict() if found else {}
+
+
+def lacks_route(refusal: SwarmletError, route: str) -> bool:
+    """Return whether an older coordinator has refused a request because it has no such route."""
+    return f"there is no {route}" in refusal.what
+
+
+def lacks_field(what: str) -> bool:
+    """Return whether an older coordinator has refused a request because of a field that it does not know."""
+    return "there is no field" in what

@@ -16,6 +16,9 @@ from msgspec import UNSET, UnsetType
 
 from swarmlet.model.causes import Cause
 
+#: Milliseconds after a deployment in which a version that is through can still fail.
+PROBATION_MS: Final = 15 * 60_000
+
 
 class Phase(enum.StrEnum):
     """The state of an update."""

@@ -35,6 +35,8 @@ _MOST_TEXT: Final = 56 * 1024
 CALLED: Final = r"\A[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?\Z"
 #: A host name (RFC 1123); some programs also use underscores.
 HOSTNAME: Final = r"\A[A-Za-z0-9]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9])?\Z"
+#: The most names of a workload that runs together with others.
+MOST_LOCAL_NAMES: Final = 32
 #: A host name within an application, for all of them (``/db``), or for those of a network (``proxy/db``).
 SERVICE_NAME: Final = r"\A([A-Za-z0-9_.-]{0,128}/)?" + HOSTNAME.removeprefix(r"\A")
 #: Such names as never lead to another workload: ``localhost``, and addresses.
@@ -605,7 +607,8 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """
 
     names: Annotated[
-        tuple[Annotated[str, limits(pattern=HOSTNAME, takes="a host name")], ...], limits(max_length=32)
+        tuple[Annotated[str, limits(pattern=HOSTNAME, takes="a host name")], ...],
+        limits(max_length=MOST_LOCAL_NAMES),
     ] = ()
     after: Annotated[dict[str, Condition], limits(max_length=64)] = msgspec.field(default_factory=dict)
     network_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None

@@ -20,6 +20,7 @@ from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
+from swarmlet.coordinator.host.own_address import OwnAddress
 from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.nodes.history_files import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
@@ -238,6 +239,25 @@ def test_a_database_of_format_19_has_a_receiver_versions_and_a_pasted_file(tmp_p
     assert [*records(file.read_bytes())] == [
         (1_800_000_000, {bytes(15) + b"\1": (100, 200, 1400, 40000, 9000)})
     ]
+
+
+def test_a_database_of_format_20_has_the_cause_and_the_exits_of_a_replica(tmp_path: Path) -> None:
+    (replica,) = restored("store-20", tmp_path).assignments
+    assert (replica.cause.kind, replica.exits.exit_code, replica.exits.cause.kind) == ("exited", 3, "exited")
+    assert replica.exits.is_loop(replica.exits.at_ms)
+
+
+def test_a_coordinator_knows_its_last_address_after_a_restart(tmp_path: Path) -> None:
+    (tmp_path / "address.json").write_bytes((RELEASED / "address-1.json").read_bytes())
+    for endpoints in (["127.0.0.1:7946"], ["198.51.100.1:7946", "192.0.2.9:7946"]):
+        assert OwnAddress(tmp_path).follow(endpoints, 5).previous == "192.0.2.7:7946"
+    OwnAddress(tmp_path).follow(["192.0.2.11:7946"], 5)
+    known = OwnAddress(tmp_path).follow(["192.0.2.11:7946"], 9)
+    assert (known.previous, known.explains(60_000), known.explains(3_600_000)) == (
+        "192.0.2.9:7946",
+        True,
+        False,
+    )
 
 
 def test_a_database_of_format_18_has_a_dismissed_problem(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.errors import Exit, usage_error
+from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, library, words
@@ -273,8 +273,12 @@ def readmit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     allow = tuple(word.strip() for word in args.allow.split(",") if word.strip())
     node = api.nodes.readmit(args.node, ReadmitRequest(allow=allow))
     render.out(node.name)
-    allowed = f"; the cluster may use its {', '.join(node.capabilities)}" if allow else ""
+    granted = [name for name in node.capabilities if name != "exec"]
+    allowed = f"; the cluster may use its {', '.join(granted)}" if allow and granted else ""
     render.say(f"{node.name} {readmitted(node.state)}{allowed}")
+    if "exec" in allow:
+        advice = error(Code.EXEC_NOT_ALLOWED, node=node.name).next
+        render.warn(f"only the owner of {node.name} can allow exec; next: {advice}")
     if "docker" in allow and node.engine_fix:
         render.warn(f"the agent on {node.name} may not use its container engine yet; next: {node.engine_fix}")
     return Exit.DONE

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 
+from msgspec.structs import replace
+
 from swarmlet.cli.numbers import age, whole
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -20,6 +22,7 @@ def add_ls(parser: Parser) -> None:
     """Add the options of ``volume ls``."""
     add_common(parser)
     add_output(parser)
+    parser.add_argument("--app", metavar="APP", help="only those of this application")
     parser.set_defaults(run=ls)
 
 
@@ -44,6 +47,7 @@ def add_rm(parser: Parser) -> None:
 def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List volumes."""
     volumes = api.volumes.list()
+    volumes = replace(volumes, items=tuple(one for one in volumes.items if _is_of_app(one, args.app)))
     now_ms = SystemClock().wall_ms()
 
     def is_unmeasured(volume: VolumeView) -> bool:
@@ -76,7 +80,8 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.warn(f"{name} is not where it was")
         render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
     if not volumes.items and args.output in ("table", "wide"):
-        render.say("no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE")
+        first = "no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE"
+        render.say(f"{args.app} has no volumes; to see all: stratoswarm volume ls" if args.app else first)
     return Exit.DONE
 
 
@@ -112,6 +117,10 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     return Exit.DONE
 
 
+def _is_of_app(volume: VolumeView, app: str | None) -> bool:
+    return app is None or volume.app in {app, to_node_name(app)} - {""}
+
+
 def _full_name(volume: VolumeView) -> str:
     return f"{volume.workload}/{volume.name}"
 
@@ -125,7 +134,7 @@ def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[V
         volume
         for volume in items
         if (args.volume is None or volume.name == name)
-        and (args.app is None or volume.app in {args.app, to_node_name(args.app)} - {""})
+        and _is_of_app(volume, args.app)
         and ((app, service) == (volume.app, volume.service) if app else owner in {"", volume.workload})
         and args.replica in {None, volume.replica}
         and args.node in {None, volume.node, volume.node_uid}

@@ -16,6 +16,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
+from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.pulls import Arriving, FetchLine, Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
@@ -89,7 +90,7 @@ def fetch(
         reporter.say("nothing was deployed")
         raise
     except SwarmletError as failure:
-        if "there is no POST /v1/deployments/images" in failure.what and not request.pull:  # 83b5fb21
+        if lacks_route(failure, "POST /v1/deployments/images") and not request.pull:  # 83b5fb21
             return None
         raise
 

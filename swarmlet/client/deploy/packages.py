@@ -33,7 +33,7 @@ class Chosen(NamedTuple):
 
     interpreter: InterpreterView
     files: tuple[File, ...]
-    why: str = ""
+    fault: pip.Fault | None = None
 
 
 def packages(
@@ -90,7 +90,8 @@ def for_nodes(
         say(f"choosing packages for {', '.join(names)}")
     with ThreadPoolExecutor(_AT_ONCE) as threads:
         choices = list(threads.map(lambda group: _choose(group, options[group], asked, uploads), nodes))
-    lacking = (line for line in asked.packages if any(pip.lacks(one.why, line) for _, one in choices))
+    without_wheel = {one.fault.lacking for _, one in choices if one.fault}
+    lacking = (line for line in asked.packages if line.partition(" ;")[0] in without_wheel)
     if wheels := {line: wheel for line in lacking if (wheel := substitute(line))}:
         lines = tuple(wheels.get(line, line) for line in asked.packages)
         return for_nodes(nodes, asked._replace(packages=lines), uploads, say, substitute)
@@ -106,9 +107,11 @@ def _choose(
     for candidate in options:
         target, python = uploads.temporary_folder(), candidate.interpreter
         fault = (
-            pip.download(pip.find(), python, asked.packages, uploads.folder, target) if asked.packages else ""
+            pip.download(pip.find(), python, asked.packages, uploads.folder, target)
+            if asked.packages
+            else None
         )
-        if not fault.startswith(pip.NO_WHEEL):
+        if not (fault and fault.lacking):
             break
     files = () if fault else tuple(uploads.add(look(file, file.name)) for file in sorted(target.iterdir()))
     return candidate, Chosen(replace(nodes, abi=python.abi, platform=python.platform), files, fault)
@@ -145,17 +148,17 @@ def _without_interpreter(groups: list[InterpreterView], asked: Requirements) -> 
 
 def refused(choices: Sequence[Chosen]) -> SwarmletError | None:
     """Return the error for missing packages, each once with all nodes that lack it. Pure."""
-    lacking: defaultdict[str, list[InterpreterView]] = defaultdict(list)
+    lacking: defaultdict[pip.Fault, list[InterpreterView]] = defaultdict(list)
     for choice in choices:
-        if choice.why:
-            lacking[choice.why].append(choice.interpreter)
+        if choice.fault:
+            lacking[choice.fault].append(choice.interpreter)
     if not lacking:
         return None
-    others = [why for why in lacking if not why.startswith(pip.NO_WHEEL)]
+    others = [fault.text for fault in lacking if not fault.lacking]
     if others:
         hint = "correct the requirements;  pip config list  shows where pip looks for packages"
         return error(Code.NO_PACKAGES, detail="; ".join(others), hint=hint)
-    problems = [f"{why} for {'; nor for '.join(map(_whose, nodes))}" for why, nodes in lacking.items()]
+    problems = [f"{why.text} for {'; nor for '.join(map(_whose, nodes))}" for why, nodes in lacking.items()]
     hint = "ask for another version, or leave those nodes out with constraints such as  arch!=armv7"
     if all(len(nodes) == len(choices) for nodes in lacking.values()):  # no node would be left
         hint = "check the name and the version;  pip wheel NAME  builds a wheel, whose file is a requirement"

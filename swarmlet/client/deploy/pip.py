@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from swarmlet.errors import Code, error
 from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, platforms, version
@@ -40,14 +40,25 @@ _OTHERS: Final = re.compile(r"\(from versions: (.+)\)$", re.MULTILINE)
 _ERROR: Final = re.compile(r"^ERROR: (.+)$", re.MULTILINE)
 #: Messages of pip while an index does not answer.
 _SILENT: Final = ("Retrying (", "ConnectionError", "NewConnectionError", "SSLError", "ProxyError")
-_UNANSWERED: Final = "an index did not answer"
 #: The index with packages that PyPI lacks, for systems of 32 bits on Raspberry Pis.
 PIWHEELS: Final = "https://www.piwheels.org/simple"
 _THERE_TOO: Final = "--extra-index-url="
-#: The beginning of :func:`why` for a package that exists, but not for these nodes.
-NO_WHEEL: Final = "there is no wheel of"
 #: Versions of a package that an error names.
 _VERSIONS: Final = 4
+
+
+class Fault(NamedTuple):
+    """Why a download has failed.
+
+    Attributes:
+        text: The reason, for people.
+        lacking: The requirement that has no wheel for these nodes, if that is the reason.
+        is_unanswered: Whether an index did not answer.
+    """
+
+    text: str
+    lacking: str = ""
+    is_unanswered: bool = False
 
 
 @functools.cache
@@ -69,7 +80,7 @@ def find() -> str:
 
 def download(
     pip: str, interpreter: Interpreter, requirements: Sequence[str], folder: Path, into: Path
-) -> str:
+) -> Fault | None:
     """Download the wheels of ``requirements`` for an interpreter; return the reason of a failure, or nothing.
 
     Wheels for Raspberry Pis that this machine's indexes lack are searched in :data:`PIWHEELS`, too.
@@ -82,15 +93,17 @@ def download(
         into: An empty directory for the wheels.
     """
     fault = _download(pip, interpreter, requirements, folder, into)
-    if not fault.startswith(NO_WHEEL) or not has_own_index(interpreter.platform):
+    if not (fault and fault.lacking and has_own_index(interpreter.platform)):
         return fault
     further = _download(pip, interpreter, requirements, folder, into, _THERE_TOO + PIWHEELS)
-    return f"{fault}, and {PIWHEELS} did not answer" if further.endswith(_UNANSWERED) else further
+    if further and further.is_unanswered:
+        return fault._replace(text=f"{fault.text}, and {PIWHEELS} did not answer")
+    return further
 
 
 def _download(
     pip: str, interpreter: Interpreter, requirements: Sequence[str], folder: Path, into: Path, *options: str
-) -> str:
+) -> Fault | None:
     command = [
         pip,
         "-c",
@@ -103,7 +116,7 @@ def _download(
     if done.returncode:
         return why(done.stderr)
     others = [file.name for file in into.iterdir() if file.suffix != ".whl"]
-    return f"{others[0]} is source code, and nodes build nothing" if others else ""
+    return Fault(f"{others[0]} is source code, and nodes build nothing") if others else None
 
 
 def words(interpreter: Interpreter, requirements: Sequence[str], into: Path, *options: str) -> list[str]:
@@ -123,20 +136,15 @@ def has_own_index(platform: str) -> bool:
     return platform.startswith("manylinux") and platform.endswith(("armv6l", "armv7l"))
 
 
-def lacks(fault: str, requirement: str) -> bool:
-    """Return whether a result of :func:`download` says that a requirement has no wheel. Pure."""
-    return fault.partition(", ")[0] == f"{NO_WHEEL} {requirement.partition(' ;')[0]}"
-
-
-def why(output: str) -> str:
+def why(output: str) -> Fault:
     """Return in a few words why pip failed. Pure."""
     missing = _MISSING.search(output)
     if missing is None:
         errors = _ERROR.findall(output) or output.strip().splitlines()[-1:] or ["pip failed and said nothing"]
-        return str(errors[0])
+        return Fault(errors[0])
     if any(sign in output for sign in _SILENT):
-        return f"{missing[1]} was not found, and {_UNANSWERED}"
+        return Fault(f"{missing[1]} was not found, and an index did not answer", is_unanswered=True)
     versions = _OTHERS.search(output)
     available = [] if versions is None or versions[1] == "none" else versions[1].split(", ")
     others = f", only of the versions {', '.join(available[-_VERSIONS:])}" if available else ""
-    return f"{NO_WHEEL} {missing[1]}{others}"
+    return Fault(f"there is no wheel of {missing[1]}{others}", missing[1])

@@ -78,7 +78,7 @@ def about_addresses(item: WorkloadView, addresses: str) -> str:
     if item.listens:
         return f"can be reached at {addresses}"
     if item.listens is None:
-        return f"is published at {addresses}"
+        return f"is published at {addresses}{'' if item.running else ' once it runs'}"
     return f"is published at {addresses}, but does not listen there yet"
 
 

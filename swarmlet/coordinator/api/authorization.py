@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from aiohttp import web
 
@@ -18,8 +18,18 @@ from swarmlet.coordinator.control.contents import Incoming
 from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.coordinator.http.raw_body import Tap
 from swarmlet.coordinator.http.request_body import read_body
-from swarmlet.errors import invalid_request
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests import body as bodies
+
+#: What a restricted user was refused, by the start of the route: one command may call several.
+_ACTIONS: Final = {
+    "images": "pushing or listing images, as  build:  in a Compose file does,",
+    "secrets": "setting or listing secrets",
+    "volumes": "listing volumes",
+    "backups": "a backup",
+    "restores": "a restore",
+    "domains": "managing domains",
+}
 
 
 async def authorized_call(
@@ -32,7 +42,8 @@ async def authorized_call(
     """
     refusal = access.refusal(route.role, exec=route.exec, part=route.part)
     if refusal is not None:
-        raise refusal
+        action = _ACTIONS.get(route.path.split("/")[2]) if refusal.code == Code.OUTSIDE_THE_SCOPE else None
+        raise error(refusal.code, **refusal.fields, action=action) if action else refusal
     unknown = sorted(set(request.query).difference(route.query))
     if unknown:
         known = ", ".join(sorted(route.query)) or "none"

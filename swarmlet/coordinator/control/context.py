@@ -15,6 +15,7 @@ from swarmlet.coordinator.control.access.known_files import Possession
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.client_leases import ClientLeases
 from swarmlet.coordinator.control.watches import Watches
+from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.log_collector import LogCollector
@@ -138,6 +139,7 @@ class Services:
     group: Group | None = None
     #: Returns the hosts at which others reach this coordinator, best first.
     hosts: Callable[[], tuple[str, ...]] = tuple
+    address: Callable[[], KnownAddress] = KnownAddress
     take_company: Callable[[], None] = lambda: None
     #: Returns the addresses for other machines; ``None`` if the API is not open to them.
     reach: Callable[[], Reach | None] = lambda: None

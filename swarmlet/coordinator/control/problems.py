@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads.published_ports import status_of, why_unreachable
 from swarmlet.coordinator.control.workloads.status import Reasons
+from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.store import dismissals
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.views.problems import of_workloads, symptoms
@@ -105,11 +106,22 @@ async def _current(context: Context) -> list[Problem]:
 async def survey(context: Context) -> Survey:
     """Look at all nodes, notes and workloads."""
     rows: list[NodeRow] = await (await nodes.listing(context, RequestedPage(), brief=True)).views()
-    found: list[_Found] = [one for row in rows for one in symptoms.of_node(row)]
+    known = context.services.address()
+    found: list[_Found] = [_with_address(one, known) for row in rows for one in symptoms.of_node(row)]
     found += map(symptoms.of_note, await context.services.notes())
     found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return Survey([_as_dismissed(one, dismissed) for one in found] if dismissed else found, rows, dismissed)
+
+
+def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Symptom:
+    """Return the symptom of a node with the coordinator's new address, if it went down when that changed."""
+    if one.kind is not ProblemKind.NODES_DOWN or not known.explains(one.since_ms or 0):
+        return one
+    return one._replace(
+        detail=f"the coordinator's address has changed from {known.previous} to {known.address}",
+        next_step=f"on the node, set  SWARM_CLUSTER={known.address}  and restart the agent",
+    )
 
 
 def _as_dismissed(one: _Found, dismissed: Mapping[str, dismissals.Dismissal]) -> _Found:

@@ -18,12 +18,13 @@ from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerW
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import PAST, NodeState, start_or_remove
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volume_list import VolumeList, VolumeView
 from swarmlet.model.volumes import Kept, Key, NodeVolumes, key_of
+from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds for a node to measure its volumes, or to remove one.
 _ANSWER_S = 60.0
@@ -94,6 +95,9 @@ async def remove(context: Context, ref: str, key: Key) -> VolumeList:
         try:
             await _request(context, node, VolumesTarget(key))
         except SwarmletError as failure:
+            if not volume.lost and node.state is NodeState.DOWN:
+                step = start_or_remove(node.name)
+                raise error(failure.code, **{**failure.fields, "instead": step}) from None
             if not volume.lost or failure.code not in {Code.NODE_UNREACHABLE, Code.VOLUME_NOT_FOUND}:
                 raise
     forget = tuple(dict.fromkeys((node.node_uid, *outdated_with(cluster, node, volume))))
@@ -149,7 +153,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         node=node.name,
         node_uid=node.node_uid,
         size=kept.size or (known.size if kept.lost and known else 0),
-        used_ms=kept.used_ms,
+        used_ms=_last_use_ms(cluster, node, kept),
         limit=None if limit is None else limit * 1_000_000,
         used_by=used_by,
         backed_up_ms=kept.backed_up_ms or None,
@@ -236,3 +240,21 @@ def left_behind(
 def _size_text(size: int) -> str:
     """Return the size of a volume as text, if the size is known."""
     return f" ({size / 1e6:.3g} MB)" if size else ""
+
+
+def _last_use_ms(cluster: ClusterState, node: NodeRecord, kept: Kept) -> int:
+    """Return when the last replica with a volume has ended; its node knows only when that one started."""
+    records = (record for key in cluster.names.named(kept.workload) for record in cluster.of_workload(key))
+    ends_ms = (
+        record.state_since_ms
+        for record in records
+        if (record.node_uid, record.replica) == (node.node_uid, kept.replica)
+        and record.exit_code is not None
+        and _mounts(cluster.version(record.workload_id, record.version).spec, kept)
+    )
+    return max(kept.used_ms, *ends_ms, 0) if kept.used_ms else 0
+
+
+def _mounts(spec: WorkloadSpec, kept: Kept) -> bool:
+    """Return whether a workload may have had a volume; only nodes know those that an image declares."""
+    return bool(spec.together) or any(volume.name == kept.name for volume in spec.volumes)

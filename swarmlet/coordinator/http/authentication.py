@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from aiohttp import web
@@ -130,6 +130,13 @@ class Authenticator:
         """Disconnect each sender who has less access than at the start of the request."""
         for visit in list(self._open_requests.values()):
             if is_less(visit.look(), visit.access):
+                visit.visitor.hang_up()
+
+    def relabeled(self, labels: Mapping[str, str | None]) -> None:
+        """Disconnect the restricted users whose nodes no longer include one that has got these labels."""
+        for visit in list(self._open_requests.values()):
+            key, _, value = visit.access.scope.partition("=")
+            if labels.get(key, value) != value:
                 visit.visitor.hang_up()
 
     @web.middleware

@@ -8,6 +8,7 @@ from aiohttp import web
 
 from swarmlet.coordinator.kube.call import json_response
 from swarmlet.coordinator.kube.protocol.status import StatusError
+from swarmlet.errors import Code
 
 
 def too_large(request: web.Request) -> StatusError:
@@ -22,6 +23,6 @@ def failure_response(failure: StatusError) -> web.Response:
     # While it looks for kinds, kubectl shows warnings but not the message of a refused token.
     warnings = [failure.message] if failure.code == HTTPStatus.UNAUTHORIZED else []
     response = json_response(failure.as_object(), failure.code, warnings)
-    if "(SWL-722)" in failure.message:
+    if failure.error_code == Code.NO_LEADER:
         response.headers["Retry-After"] = "1"
     return response

@@ -47,6 +47,7 @@ _OF_SUBJECTS: Final[frozenset[str]] = _NOT_WORKING | {
     ProblemKind.NODES_DOWN,
     ProblemKind.NODES_AILING,
     ProblemKind.WORK_FAILED,
+    ProblemKind.UPDATE_FAILED,
 }
 _RANKS: Final[Mapping[str, int]] = {str(kind): rank for kind, rank in RANKS.items()}
 
@@ -95,7 +96,8 @@ class Notices:
         self._seen |= {one.key: (self._seen.get(one.key, (now_ms,))[0], now_ms) for one in symptoms}
         self._resolved = {key: at_ms for key, at_ms in self._resolved.items() if now_ms - at_ms < RETURNS_MS}
         self._follow_keys(symptoms)
-        due = list(self._ended(symptoms, subjects, now_ms))
+        # Several failed updates of one workload end together.
+        due = [*{one.title: one for one in self._ended(symptoms, subjects, now_ms)}.values()]
         notice_of = {key: notice for notice in self.told.values() for key in notice.symptoms}
         are_late = any(problem.view.kind == ProblemKind.NODES_LATE for problem in problems)
         for problem in problems:
@@ -117,7 +119,8 @@ class Notices:
             _family(subject, kind): (notice.notice_id, key, kind)
             for notice in self.told.values()
             for key, (subject, kind) in notice.symptoms.items()
-            if key not in keys and kind in _OF_SUBJECTS - {ProblemKind.NODES_AILING}
+            if key not in keys
+            and kind in _OF_SUBJECTS - {ProblemKind.NODES_AILING, ProblemKind.UPDATE_FAILED}
         }
         told = {key for notice in self.told.values() for key in notice.symptoms}
         for one in (one for one in symptoms if one.key not in told):

@@ -33,6 +33,12 @@ from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import Resources
 
+_START = "start {name} again"
+_RESTORE = (
+    "; if it is lost, an administrator restores a backup:"
+    "  stratoswarm volume restore FILE --to NODE --replace"
+)
+
 
 class Prospect(NamedTuple):
     """The event that lets a replica start; ``remedy`` is a step after which a node can run it."""
@@ -47,16 +53,23 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
     may_be_tied = workload.spec.volumes or workload.spec.together or workload.rollout.moved
     homes = (home_of(cluster, workload, replica) for replica in (workload.numbers if may_be_tied else ()))
-    if any(home is not None and (home.state is not NodeState.READY or home.notice) for home in homes):
-        return Prospect(WaitsFor.NODE)
+    for home in filter(None, homes):
+        if home.state is not NodeState.READY or home.notice:
+            step = _START + (_RESTORE if workload.spec.volumes else "")
+            return Prospect(
+                WaitsFor.NODE, step.format(name=home.name) if home.state is NodeState.DOWN else ""
+            )
     demand, waits_for = demand_of(workload.spec), WaitsFor.CHANGE
+    records = cluster.latest(workload.workload_id).values()
+    nodes = filter(None, (cluster.nodes.get(record.node_uid) for record in records))
+    away = next((_START.format(name=node.name) for node in nodes if node.state is NodeState.DOWN), "")
     for facts, groups in cluster.groups.kinds():
         if not _would_fit(demand, facts) or next(_nodes_meeting(cluster, demand, groups), None) is None:
             continue
         if barred(demand, facts) is None:
-            return Prospect(WaitsFor.ROOM, _port_remedy(cluster, workload, demand))
+            return Prospect(WaitsFor.ROOM, away or _port_remedy(cluster, workload, demand))
         waits_for = WaitsFor.NODE
-    return Prospect(waits_for, remedy(cluster, demand) if waits_for is WaitsFor.CHANGE else "")
+    return Prospect(waits_for, remedy(cluster, demand) if waits_for is WaitsFor.CHANGE else away)
 
 
 def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand) -> str:
@@ -167,7 +180,7 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
         return step
     for cure in _CURES:
         for facts, groups in _ready_first(cluster):
-            if not _would_fit(demand, cure.cured(facts)):
+            if _would_fit(demand, facts) or not _would_fit(demand, cure.cured(facts)):
                 continue
             for node in _nodes_meeting(cluster, demand, groups):
                 return cure.how.format(name=node.name)
@@ -178,6 +191,21 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
         or _class_remedy(cluster, demand)
         or _machine_remedy(cluster, demand)
     )
+
+
+def last_resort(cluster: ClusterState, demand: Demand) -> str:
+    """Return the advice for a demand that no step on one present node meets."""
+    allowed = [
+        node for _, groups in cluster.groups.kinds() for node in _nodes_meeting(cluster, demand, groups)
+    ]
+    if not allowed:
+        texts = dict.fromkeys(constraint.text for constraint in demand.constraints)
+        return f"change the constraints, which no node meets: {', '.join(texts)}"
+    if all(node.state is not NodeState.READY for node in allowed):
+        return f"bring {allowed[0].name} back, or change the constraints that ask for it"
+    lacks = {"a GPU": demand.resources.gpus, "these devices": demand.devices}
+    what = next((name for name, is_wanted in lacks.items() if is_wanted), "what it needs")
+    return f"ask for less, or join a node that has {what}:  stratoswarm cluster create-join-token"
 
 
 def _engine_remedy(cluster: ClusterState, demand: Demand) -> str:
@@ -215,7 +243,7 @@ def _device_remedy(cluster: ClusterState, demand: Demand) -> str:
 def _label_remedy(cluster: ClusterState, demand: Demand) -> str:
     """Return the labels that let a node meet the constraints."""
     for facts, groups in _ready_first(cluster):
-        if not _would_fit(demand, facts):
+        if not (demand.constraints and _would_fit(demand, facts)):
             continue
         for node in _nodes(cluster, groups):
             changes = [
@@ -223,7 +251,7 @@ def _label_remedy(cluster: ClusterState, demand: Demand) -> str:
                 for constraint in demand.constraints
                 if unmet((constraint,), node) is not None
             ]
-            if all(changes):
+            if changes and all(changes):
                 return f"stratoswarm nodes label {node.name} {' '.join(changes)}"
     return ""
 

@@ -131,6 +131,7 @@ class NetworkState:
             problems,
             _limited(report.unready),
             printable(report.subnet, len("255.255.255.255/32")),
+            printable(report.names, net.MOST_TEXT),
         )
         self._outdate()
 

@@ -19,6 +19,8 @@ from swarmlet.model.workload import Kind, RestartPolicy, WorkloadSpec
 ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})
 
 
+#: For a restricted user, the uid of a node that lost their label after it got one of their replicas.
+ELSEWHERE = "elsewhere"
 #: States of nodes that are in contact with the cluster.
 HEARD_OF = frozenset({NodeState.READY, NodeState.SUSPECT})
 _NO_SERVICES = frozenset({Mode.BATCH, Mode.CRON, Mode.DAEMON})

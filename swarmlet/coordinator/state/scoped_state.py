@@ -19,6 +19,7 @@ from swarmlet.coordinator.feasibility.facts import Usage
 from swarmlet.coordinator.feasibility.groups import Groups
 from swarmlet.coordinator.feasibility.user_scopes import has_node, has_workload
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import ELSEWHERE
 from swarmlet.coordinator.state.volume_locations import Homes
 from swarmlet.coordinator.store.results import Result
 from swarmlet.model.devices import Lent
@@ -28,8 +29,6 @@ from swarmlet.model.rollout import Obstacle
 from swarmlet.model.volumes import Kept, Key
 from swarmlet.model.workload import WorkloadSpec
 
-#: Replaces the uid of a node outside the section, for replicas placed before the node's label changed.
-ELSEWHERE: Final = "elsewhere"
 #: Reason of each waiting workload, until an explanation is requested.
 _GENERIC_REASON: Final = "no node has taken it yet"
 #: Replaces the reason of an update that waits.

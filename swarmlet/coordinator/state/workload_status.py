@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, Replicas, is_live, is_well
+from swarmlet.coordinator.state.replicas import ELSEWHERE, ENDED_ITSELF, HEARD_OF, Replicas, is_live, is_well
 from swarmlet.model.causes import NO_CAUSE, Cause, Why, cause_of, names_error
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
@@ -86,10 +86,9 @@ def is_down(
     workload: WorkloadRecord, current: Iterable[AssignmentRecord], nodes: Mapping[str, NodeRecord]
 ) -> bool:
     """Return whether a workload has replicas that have not ended, and all are on nodes that are down."""
-    homes = [nodes.get(record.node_uid) for record in current if is_live(record)]
-    return (
-        bool(homes) and not workload.stopping and not any(node and node.state in HEARD_OF for node in homes)
-    )
+    homes = {record.node_uid: nodes.get(record.node_uid) for record in current if is_live(record)}
+    may_run = ELSEWHERE in homes or any(node and node.state in HEARD_OF for node in homes.values())
+    return bool(homes) and not (workload.stopping or may_run)
 
 
 def has_failed_update(workload: WorkloadRecord) -> bool:
@@ -205,6 +204,10 @@ def _why(
         return Why(failed.reason and f"replica {failed.replica} failed: {failed.reason}", cause_of(failed))
     if away := _on_nodes_away(current, nodes):
         return Why(away)
+    if hidden := next((one for one in current if one.node_uid == ELSEWHERE and is_live(one)), None):
+        return Why(
+            f"replica {hidden.replica} is on a node that you may no longer use, so its state is hidden"
+        )
     return _of_replicas(workload, current, nodes, failing)
 
 

@@ -27,6 +27,12 @@ def keep(db: sqlite3.Connection, command: KeepPastedFile, effects: Effects) -> N
     effects.touch()
 
 
+def disown(db: sqlite3.Connection, user: str) -> None:
+    """Keep the texts of a removed user from a later one with the same name."""
+    actors = f"user:{user}", f"robot:{user}"
+    db.execute("UPDATE pasted SET actor = actor || ' (removed)' WHERE actor IN (?, ?)", actors)
+
+
 def drop_unused(db: sqlite3.Connection) -> None:
     """Delete the texts whose workloads are all deleted; like the versions, that is no change by itself."""
     names = "SELECT coalesce(nullif(spec ->> 'app', ''), '/' || name) FROM workload"

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.colocation import total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
@@ -113,11 +114,14 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
         target = choose_node(cluster, pool, specs, [f"name!={unit.source.name}"])
         reason = f"no other node can take {unit.name}: {target}"
     else:
-        refusal = Candidates(total_of((spec, 1) for spec in specs), pool, {}).refusal(wanted.node_uid)
+        demand = total_of((spec, 1) for spec in specs)
+        refusal = Candidates(demand, pool, {}).refusal(wanted.node_uid)
         target = wanted if refusal is None else ""
         reason = f"{wanted.name} cannot take {unit.name}: {refusal and refusal.reason}"
         if wanted.availability is not Availability.ACTIVE:
             reason += f"; first  stratoswarm nodes uncordon {wanted.name}"
+        elif unmet(demand.constraints, wanted):
+            reason += "; change its constraints and deploy it again"
     if fixed := why_not_copied(specs):
         target, reason = (
             "",

@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 
+from swarmlet.coordinator.feasibility.filters import unmet
+from swarmlet.coordinator.scheduling.colocation import total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import ON, owner_of, volumes_on
@@ -185,7 +188,12 @@ def _node_for(
     node = choose_node(cluster, pool, group.values(), [] if wanted is None else [f"name=={wanted.name}"])
     if isinstance(node, str):
         names = few(sorted({spec.own_name for spec in group.values()}), 5)
-        raise invalid_request(f"no node can take {names}: {node}", "stratoswarm nodes ls")
+        demand = total_of((spec, 1) for spec in group.values())
+        if wanted is not None and (conflict := unmet(demand.constraints, wanted)):
+            detail = f"the constraints in the backup keep {names} off {wanted.name}: {conflict.reason}"
+            raise invalid_request(detail, "restore it to a node that meets them")
+        advice = remedy(cluster, demand) or last_resort(cluster, demand)
+        raise invalid_request(f"no node can take {names}: {node}", advice)
     return node
 
 

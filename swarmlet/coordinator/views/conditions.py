@@ -6,12 +6,14 @@ import enum
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from swarmlet.clock import spoken
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.schedules import last_failure
-from swarmlet.model.causes import Cause, CauseKind, Why, cause_of
+from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -40,11 +42,16 @@ def with_condition(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> WorkloadStatus:
     """Return a status with its condition, and with the reason for that."""
-    if status.state is WorkloadState.SCHEDULED and last_failure(cluster, row):
+    if status.state is WorkloadState.SCHEDULED and (failure := last_failure(cluster, row)):
+        if not any(one.runs for one in cluster.latest(row.workload_id).values()):
+            before = f"an earlier version failed in {failure.reason}, and this one has not run yet"
+            status = status.because("; ".join(filter(None, (status.reason, before))))
         return status._replace(condition=Condition.FAILING)
     if status.state not in _ACTIVE or row.spec.mode in {Mode.CRON, Mode.BATCH}:
         return status
     present = present_replicas(cluster, row)
+    if waiting := next((one for one in present if one.reason and one.cause == status.cause), None):
+        status = status._replace(reason=counted_down(status.reason, waiting, now_ms))
     tried = [
         (one, cluster.listening.get(one.assignment_id))
         for one in present
@@ -68,6 +75,15 @@ def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[Assignm
     latest = filter(None, map(cluster.latest(row.workload_id).get, row.numbers))
     live = ((one, cluster.nodes.get(one.node_uid)) for one in latest if is_live(one) and not one.stop)
     return [record for record, node in live if node and node.state in HEARD_OF]
+
+
+def counted_down(text: str, record: AssignmentRecord, now_ms: int) -> str:
+    """Return a text that quotes a replica's reason, with the time that is left until its next start."""
+    cause = cause_of(record)
+    if not cause.retry_s or cause.kind not in CRASHES:  # only these begin with the present state
+        return text
+    left_s = max(1, cause.retry_s - max(0, now_ms - record.state_since_ms) // 1000)
+    return text.replace(cause.retry_text, replace(cause, retry_s=left_s).retry_text)
 
 
 def is_looping(record: AssignmentRecord, spec: WorkloadSpec, now_ms: int) -> bool:
@@ -107,7 +123,10 @@ def _with_silent(
     record = max(silent, key=waited_ms)
     if waited_ms(record) < _MENTION_MS:
         return status
-    is_late, numbers = waited_ms(record) >= LISTEN_MS, [str(port) for port in served_ports(row.spec) if port]
+    is_late, numbers = (
+        waited_ms(record) >= LISTEN_MS,
+        [str(port) for port in served_ports(row.spec) or [row.spec.port] if port],
+    )
     ports = (
         f"port {few(numbers, 3)}"
         if numbers

@@ -10,6 +10,8 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
@@ -23,7 +25,7 @@ from swarmlet.coordinator.state.service_directory import (
     needs,
 )
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves
-from swarmlet.link.network_messages import NetworkReport, route_ports
+from swarmlet.link.network_messages import Names, NetworkReport, route_ports
 from swarmlet.model.features import NETWORK
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -50,6 +52,8 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         else reached(cluster, network, target)
         for target in islice((target for target in targets if _is_visible(cluster, target)), _MOST)
     ]
+    if why := why_names_fail(cluster, network, row, *Names):
+        reaches = [replace(one, ports=(), why=why) for one in reaches]
     surplus = islice((target for target in reach.surplus if _is_visible(cluster, target)), _MOST)
     reaches += (ReachView(_title(cluster, target), target.names[:1], why=_SURPLUS) for target in surplus)
     visible = [missed for missed in reach.missed if missed.row.workload_id in cluster.workloads][:_MOST]
@@ -70,6 +74,13 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
             *islice(_problems(cluster, network, row, reports), _MOST),
         ),
     )
+
+
+def why_names_fail(cluster: ClusterState, network: NetworkState, row: WorkloadRecord, *causes: Names) -> str:
+    """Return on which nodes a workload does not find other services by name for one of some causes."""
+    reports = _current_reports(cluster, network, row).items()
+    nodes = sorted(cluster.called(uid) for uid, report in reports if report.names in causes)
+    return f"service names do not work on {few(nodes, 3)}" if nodes else ""
 
 
 def _ended(cluster: ClusterState, row: WorkloadRecord) -> Iterator[ReachView]:

@@ -5,14 +5,17 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import to_node_name
-from swarmlet.model.spec import SERVICE_NAME, UNREACHABLE_NAME
+from swarmlet.model.spec import MOST_LOCAL_NAMES, SERVICE_NAME, UNREACHABLE_NAME
 from swarmlet.model.workload import MOST_NAMES
+
+_TOO_MANY_NAMES: Final = "it has {} names, counting its  aliases, and the limit is {}: remove some"
 
 
 def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
@@ -56,6 +59,11 @@ def connected(
     for name, service in services.items():
         if service.network_of is not None:
             _share_network(name, service, service.network_of, known, faults)
+    faults += (
+        workloads[name].fault(_TOO_MANY_NAMES.format(len(known[name]), MOST_LOCAL_NAMES))
+        for name in workloads
+        if len(known[name]) > MOST_LOCAL_NAMES and not _is_daemon(workloads[name])
+    )
     faults += _unreachable(services)
     _follow_links(services, workloads)
     return {
@@ -116,7 +124,9 @@ def _share_network(
 
 
 def _placed(workload: Value, names: tuple[str, ...], service: Service) -> Value:
-    listed = [workload._replace(content=name, quoted=True) for name in dict.fromkeys(names)]
+    listed = [workload._replace(content=name, quoted=True) for name in dict.fromkeys(names)][
+        :MOST_LOCAL_NAMES
+    ]
     together = {"names": workload._replace(content=listed)}
     if service.after:
         together["after"] = workload._replace(content=dict(service.after))

@@ -161,7 +161,7 @@ class Difference(enum.Enum):
         _NOT + "services share all processors alike. To limit one, write  cpus: 0.5",
     )
     RESERVES = "mem_reservation reservations.cpus reservations.memory", "", (
-        _NOT + "a node sets aside what  mem_limit  and  cpus  say"
+        "is ignored without a warning: a node reserves what  mem_limit  and  cpus  say"
     )
     SWAP = "mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "", (
         _NOT + "a service ends when its memory and swap together exceed  mem_limit"
@@ -211,8 +211,10 @@ class Difference(enum.Enum):
 _BY_KEY: Final = {key: row for row in Difference if not row.case for key in row.keys}
 
 
-def unkept(value: Value) -> Fault:
-    """Return the warning about a key that is left out: that of its row, if it has one."""
+def unkept(value: Value) -> Fault | None:
+    """Return the warning about a key that is left out, unless nobody would have to act on it."""
     names = value.path.split(".")
     row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])
+    if row is Difference.RESERVES:
+        return None
     return row.at(value) if row else value.fault("is not kept")

@@ -69,7 +69,8 @@ class Fields:
 
     def _lose(self, value: Value, row: Difference | None = None) -> None:
         """Warn of a value with a row of the table; by default with that of its key."""
-        self._lost.append(row.at(value) if row else unkept(value))
+        if warning := row.at(value) if row else unkept(value):
+            self._lost.append(warning)
 
     def _ask(self, value: Value, right: str, what: str) -> None:
         """Record that the owner of a device has to allow something."""

@@ -41,7 +41,11 @@ from swarmlet.model.spec import (
 from swarmlet.model.workload import MOST_PORTS
 
 _NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
-_NO_HOST: Final = "work never shares the device's own: most programs run without it"
+#: What a container would share with its device, by the key that asks for it.
+_OF_HOST: Final = {
+    "cgroup": "control groups", "ipc": "IPC namespace", "pid": "processes", "userns_mode": "users",
+    "uts": "host name",
+}  # fmt: skip
 #: Capabilities that an owner may allow for a container's own network.
 _NETWORK: Final = frozenset(NETWORK_CAPABILITIES)
 #: Capabilities that no container gets, and that programs do without.
@@ -512,7 +516,9 @@ class Service(Placement):
             elif name in _SPARE:
                 self._lose(entry, _SPARE[name])
             elif name not in ROOT_CAPABILITIES:
-                self._refuse(entry, "work has no privileges: most programs run without it")
+                self._refuse(
+                    entry, f"containers may not have the capability {name[:40]}: most run without it"
+                )
 
     def _on_sysctls(self, value: Value) -> None:
         settings = dict(pairs_of(value))
@@ -553,7 +559,8 @@ class Service(Placement):
 
     def _on_pid(self, value: Value) -> None:
         if text_of(value) == "host":
-            self._refuse(value, _NO_HOST)
+            shared = _OF_HOST.get(value.path.rpartition(".")[2], "namespaces")
+            self._refuse(value, f"containers may not share the {shared} of the host: most run without that")
         elif text_of(value).startswith(("service:", "container:")):
             self._refuse(value, "services share only networks and volumes: most programs run without it")
         else:

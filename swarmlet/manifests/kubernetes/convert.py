@@ -139,7 +139,7 @@ def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
 def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Converted:
     top, row, result = part_of(manifest), row_of(manifest), Converted()
     if row.effect is Effect.REFUSED:
-        top.at("kind").refuse(row.text, key.kind)
+        top.at("kind").refuse(row.text, key.kind, is_typo=row.is_typo)
     elif key.kind == "Ingress" and key.kind in namespace.options.without:
         top.at("kind").warn("is left out (--without)")
     elif row.effect is Effect.WARNED:

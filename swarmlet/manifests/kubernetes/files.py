@@ -127,7 +127,7 @@ def _documents(name: str, data: bytes, budget: Budget) -> tuple[list[Value], lis
         raise template or error from None
     if template and (faults or any(unrendered(list(map(_plain, values))))):
         raise template
-    if b"{{" in data and (fault := next((fault for fault in faults if "a name has" in fault.text), None)):
+    if b"{{" in data and (fault := next((one for one in faults if one.text == document.NAME_NOT_TEXT), None)):
         raise FaultyError(fault.line, "this is a template: put values in place of each {{ }}")
     return values, faults
 

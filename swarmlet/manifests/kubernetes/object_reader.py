@@ -23,7 +23,6 @@ _UNITS: Final[Mapping[str, float]] = {
     **{f"{unit}i": 1024**power for power, unit in enumerate("KMGTP", 1)},
 }
 _WHOLE: Final = re.compile(r"(-?[1-9][0-9]{0,17})\Z|0o?([0-7]{0,18})\Z")
-_TYPO: Final = "did you mean"
 _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
@@ -35,7 +34,7 @@ def suggestion(word: str, known: Iterable[str], likeness: float = 0.75) -> str:
     """Return the question whether a word is a mistyped one of ``known``; empty if none is like it."""
     by_lower = {name.lower(): name for name in known}
     near = difflib.get_close_matches(word[:60].lower(), by_lower, n=1, cutoff=likeness)
-    return f"{_TYPO} {by_lower[near[0]]}?" if near else ""
+    return f"did you mean {by_lower[near[0]]}?" if near else ""
 
 
 class Remark(NamedTuple):
@@ -45,11 +44,12 @@ class Remark(NamedTuple):
     text: str
     without: str = ""
     has_data: bool = False
+    is_typo: bool = False
 
     @property
     def offered(self) -> str:
         """The word for ``--without`` that an answer suggests; none for data or a mistyped name."""
-        return "" if self.has_data or _TYPO in self.text else self.without
+        return "" if self.has_data or self.is_typo else self.without
 
     def __str__(self) -> str:
         """Return the path and the sentence."""
@@ -100,6 +100,7 @@ class Row(NamedTuple):
     effect: Effect
     text: str = ""
     holds: tuple[str, ...] = ()
+    is_typo: bool = False
 
     def holds_for(self, value: object) -> bool:
         """Return whether a value, or each value of a list or a map, is one of ``holds``."""
@@ -205,9 +206,9 @@ class Part(NamedTuple):
         """Return this value without effect on the remarks."""
         return self._replace(remarks=Remarks())
 
-    def refuse(self, text: str, without: str = "", *, has_data: bool = False) -> None:
-        """Refuse the value; with ``has_data`` nobody is advised to leave it out."""
-        self.remarks.refusals.append(Remark(self.path, text, without, has_data))
+    def refuse(self, text: str, without: str = "", *, has_data: bool = False, is_typo: bool = False) -> None:
+        """Refuse the value; with ``has_data`` or ``is_typo`` nobody is advised to leave it out."""
+        self.remarks.refusals.append(Remark(self.path, text, without, has_data, is_typo))
 
     def warn(self, text: str) -> None:
         """Warn of the value."""
@@ -225,8 +226,9 @@ class Part(NamedTuple):
                 self.refuse("it has too many fields that do not exist here")
                 break
             if row is None:
-                advice = suggestion(name, table) or "look at the spaces before it, or remove it"
-                entry.refuse(f"there is no such field here; {advice}", name, has_data=_is_of_volumes(name))
+                near = suggestion(name, table)
+                text = f"there is no such field here; {near or 'look at the spaces before it, or remove it'}"
+                entry.refuse(text, name, has_data=_is_of_volumes(name), is_typo=bool(near))
             elif row.effect is Effect.REFUSED:
                 entry.refuse(row.text, name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.WARNED and not row.holds_for(entry.value):

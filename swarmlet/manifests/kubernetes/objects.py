@@ -26,9 +26,9 @@ def row_of(manifest: Manifest) -> Row:
     if known is not None and group in {known.group, "extensions", ""}:
         return known.row
     if not group or group.endswith(".k8s.io") or "." not in group:
-        advice = "" if known else suggestion(kind, tables.KINDS, likeness=0.85)
-        advice = advice or "remove it; docs/kubectl.md lists the kinds"
-        return Row(Effect.REFUSED, f"there is no kind {kind[:63]} here: {advice}")
+        near = "" if known else suggestion(kind, tables.KINDS, likeness=0.85)
+        advice = near or "remove it; docs/kubectl.md lists the kinds"
+        return Row(Effect.REFUSED, f"there is no kind {kind[:63]} here: {advice}", is_typo=bool(near))
     return Row(
         Effect.REFUSED,
         f"{kind[:63]} is a custom resource of {group[:100]}, and no operator runs here: deploy the"

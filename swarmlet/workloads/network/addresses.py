@@ -92,17 +92,16 @@ def with_first_number(address: str, of: str) -> str:
     return f"{of.partition('.')[0]}.{address.partition('.')[2]}"
 
 
-def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str]) -> str:
+def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str], own: Collection[str] = ()) -> str:
     """Return a hosts file with these names, in place of the lines with an address or a name in ``ours``.
 
-    A name that the file has at another address stays there, such as the container's own.
+    A name stays at the container's ``own`` addresses, and at any other unless it is in ``ours``.
     """
     lines, present = list[str](), set[str]()
     for line in hosts.splitlines():
         address, *given = line.partition("#")[0].split() or [""]
-        if (address not in ours and " ".join(given) not in ours) or all(
-            names.get(name) == address for name in given
-        ):
+        is_ours = address in ours or (" ".join(given) in ours and address not in {*own, "127.0.0.1"})
+        if not is_ours or all(names.get(name) == address for name in given):
             lines.append(line)
             present.update(name.lower() for name in given)
     lines += (f"{address}\t{name}" for name, address in names.items() if name not in present)

@@ -97,12 +97,15 @@ class ApplicationAddresses:
             self._repair = self._parts.spawn(self._catch_up())
 
     async def prepare(self) -> None:
-        """Set the addresses up for a container, unless that failed lately; the caller holds the network."""
-        if not self._has_failed:
-            try:
+        """Set the addresses up for a container; the caller holds the network.
+
+        After a failure this waits for the next try, unless the network is new and needs other addresses.
+        """
+        try:
+            if not self._has_failed or await self._parts.networks.subnet(self._app) != self.subnet:
                 await self._prepare()
-            except FAILURES as failure:
-                self._failed(failure)
+        except FAILURES as failure:
+            self._failed(failure)
 
     def shut(self) -> None:
         """Stop listening; open connections go on."""

@@ -67,9 +67,8 @@ class ContainerView:
             return
         with contextlib.suppress(OSError):  # a full disk; the next look tries again
             before = os.pread(self._hosts, _MOST_HOSTS, 0)
-            after = with_names(before.decode("latin-1"), names, {*ours, *self.external_names}).encode(
-                "latin-1"
-            )
+            ours, own = {*ours, *self.external_names}, (self.addresses or {}).values()
+            after = with_names(before.decode("latin-1"), names, ours, own).encode("latin-1")
             if after != before and len(before) < _MOST_HOSTS:
                 os.ftruncate(self._hosts, os.pwrite(self._hosts, after, 0))
             self._written = names

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.network_messages import Member, Route
+from swarmlet.link.network_messages import Member, Names, Route
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.network_spec import CLUSTER_IPS
 from swarmlet.model.spec import Isolation
@@ -26,7 +26,7 @@ from swarmlet.workloads.network.container_view import VISITED, ContainerView
 from swarmlet.workloads.network.table import is_own
 from swarmlet.workloads.streams.stream_router import connected
 
-_BRIDGED: Final = "it finds no names: the agent's own container needs  --network host"
+_BRIDGED: Final = "the agent's own container needs  --network host"
 _EARLY: Final = "it began before it had names, and finds them after  stratoswarm restart"
 
 
@@ -87,7 +87,7 @@ class ContainerAddresses:
                 ]
             if replica == assignment.replica or route.service == spec.name:
                 names |= dict.fromkeys(names.keys() & route.names, str(address))
-        given = {one.lower() for one in (hostname, *(spec.container.hosts if spec.container else ()))}
+        given = {hostname.lower(), *_given_names(spec)}
         hosts += (f"{host}:{at}" for host, at in names.items() if host not in given)
 
     def add_variables(self, member: Member, body: dict[str, Any]) -> None:
@@ -118,7 +118,8 @@ class ContainerAddresses:
                 callers[member.app].setdefault(address, set()).add(member.workload_id)
                 application.follow()
                 names = application.names(member, is_together=bool(spec.together))
-                view.write_names(names, application.addresses.values())
+                # A name moves when its network is created again with another subnet.
+                view.write_names(names, {*application.addresses.values(), *names.keys() - _given_names(spec)})
         for app, application in self._applications.items():
             application.callers = callers[app]
         for app in (self._applications.keys() | table.addresses.keys()) - table.routes.keys():
@@ -153,13 +154,29 @@ class ContainerAddresses:
                     yield f"it listens at port {port} on 127.0.0.1 alone, where nobody comes: use 0.0.0.0"
         for route in (route for route in routes if self._parts.external.is_unknown(route.external)):
             yield f"{route.names[0]} is not found: this node finds no IPv4 address of {route.external}"
-        others = any(not is_own(route, member.workload_id) for route in routes)
-        if trouble := self._application(member.app).trouble:
-            yield f"it finds no names of other nodes and applications: {trouble}"
-        elif others and view.addresses is not None and not self._address(member, view):
-            yield _BRIDGED if self._parts.helpers.is_known_as_bridged else _EARLY
+        if why := self._why_nameless(member, view):
+            yield f"it finds no names of other nodes and applications: {why}"
         if view.trouble and member.serves:
             yield f"only the ports that it declares have its name: {view.trouble}"
+
+    def lack_of_names(self, member: Member, spec: WorkloadSpec, run: Run) -> Names | None:
+        """Return why a container does not find names for which it needs this agent, if it does not."""
+        needs_some = any(
+            not (is_own(route, member.workload_id) or (spec.together and route.of_engine))
+            for route in self._parts.table.routes_of(member)
+        )
+        if not (needs_some and self._why_nameless(member, self.view(run))):
+            return None
+        has_failed = self._application(member.app).trouble or self._parts.helpers.is_known_as_bridged
+        return Names.FAILED if has_failed else Names.EARLY
+
+    def _why_nameless(self, member: Member, view: ContainerView) -> str:
+        if trouble := self._application(member.app).trouble:
+            return trouble
+        others = any(not is_own(route, member.workload_id) for route in self._parts.table.routes_of(member))
+        if others and view.addresses is not None and not self._address(member, view):
+            return _BRIDGED if self._parts.helpers.is_known_as_bridged else _EARLY
+        return ""
 
     async def dial(
         self, member: Member | None, spec: WorkloadSpec, run: Run, target: PortTarget
@@ -230,6 +247,11 @@ class ContainerAddresses:
         finally:
             self._leaving.discard(app)
             self._parts.changed()
+
+
+def _given_names(spec: WorkloadSpec) -> set[str]:
+    """Return the names for which a workload has its own lines in the hosts file."""
+    return {one.lower() for one in spec.container.hosts} if spec.container else set()
 
 
 def _networks_of(routes: Iterable[Route]) -> frozenset[str]:

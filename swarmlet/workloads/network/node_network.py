@@ -308,9 +308,12 @@ class NodeNetwork:
             key: list[str]()
             for key in (*self.table.members, *(row.workload_id for row in self.table.node_ports))
         }
-        for replica, run in running:
-            for text in () if replica.step or run.ended.done() else self._problems(replica.assignment, run):
-                problems.setdefault(replica.assignment.workload_id, []).append(text)
+        nameless: dict[str, str] = {}
+        for one, run in ((one.assignment, run) for one, run in running if not (one.step or run.ended.done())):
+            for text in self._problems(one, run):
+                problems.setdefault(one.workload_id, []).append(text)
+            if lack := self._lack_of_names(one, run):
+                nameless[one.workload_id] = lack
         for key, texts in problems.items():
             distinct = dict.fromkeys(
                 text[: net.MOST_TEXT] for text in (*texts, *self._node_ports.problems(key))
@@ -322,7 +325,13 @@ class NodeNetwork:
                 self._recalled.discard(key)
             if key not in self._recalled:  # else other nodes would shut its addresses
                 opened, said = self._node_ports.opened(key), tuple(distinct)[: net.MOST_PROBLEMS]
-                yield net.NetworkReport(key, ready, opened, said, unready, subnet)
+                yield net.NetworkReport(key, ready, opened, said, unready, subnet, nameless.get(key, ""))
+
+    def _lack_of_names(self, assignment: Assignment, run: Run) -> net.Names | None:
+        member = self.table.members.get(assignment.workload_id)
+        if member is None or self._containers is None or not _has_own_network(assignment.spec):
+            return None
+        return self._containers.lack_of_names(member, assignment.spec, run)
 
     def _problems(self, assignment: Assignment, run: Run) -> Iterator[str]:
         member = self.table.members.get(assignment.workload_id)

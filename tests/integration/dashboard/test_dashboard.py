@@ -120,6 +120,21 @@ def button(page: Page, name: str) -> None:
     page.get_by_role("button", name=name, exact=True).click()
 
 
+def test_a_service_that_keeps_exiting_is_never_shown_as_well(world: World, tab: Tab) -> None:
+    world.stratoswarm_ok(
+        "run", "-d", "--name", "shaky", "--mode", "service", "--", "sh", "-c", "sleep 4; exit 1"
+    )
+    try:
+        page = tab.open("workloads")
+        row = page.get_by_role("row", name=re.compile("shaky"))
+        expect(row).to_contain_text("restarting")
+        expect(row).to_contain_text("1/1")  # between two exits
+        assert "restarting" in row.inner_text()
+        expect(tab.open("").get_by_text("shaky keeps restarting")).to_be_visible()
+    finally:
+        world.stratoswarm_ok("stop", "shaky")
+
+
 # ---- every page
 
 

@@ -25,7 +25,8 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
     file = home.directory / "night.yaml"
     port = 8080 if home.desk else free_port()
     file.write_text(NIGHT.replace("PORT", str(port)))
-    assert f"watch can be reached at 127.0.0.1:{port}" in home.stratoswarm("deploy", str(file)).stderr
+    said = home.stratoswarm("deploy", str(file)).stderr
+    assert f"watch is published at 127.0.0.1:{port}, but does not listen there yet" in said
     namesake = home.directory / "evening.yaml"
     namesake.write_text(file.read_text().replace("app: night", "app: evening"))
     assert "leads to night/watch already" in home.stratoswarm("deploy", str(namesake)).stderr

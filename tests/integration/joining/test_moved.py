@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.harness import World, eventually
+from tests.integration.home import Home
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network
 
@@ -98,3 +99,20 @@ def named(host: Host) -> Path:
     place.mkdir(parents=True)
     (place / "hosts").touch()
     return place / "hosts"
+
+
+@pytest.mark.netns
+def test_a_node_behind_a_router_comes_back_by_the_advice_about_the_new_address(home: Home) -> None:
+    home.start_cluster()
+    agent = home.device("far", token=home.token(), host=home.behind_router("far"))
+    home.wait_state("far", "ready")
+    new = f"{home.desk.address.rpartition('.')[0]}.99"
+    home.coordinator.stop()
+    home.desk.move(new)
+    home.start_cluster()
+    home.wait_state("far", "down", 90)
+    (problem,) = home.ask("/v1/problems")["items"]
+    assert problem["detail"].endswith(f"to {new}:7946")
+    agent.stop()
+    home.device("far", SWARM_CLUSTER=problem["next_step"].partition("SWARM_CLUSTER=")[2].split()[0])
+    home.wait_state("far", "ready")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import docker
@@ -68,10 +68,17 @@ spec:
 def no_filled_images_left(node_uid: str) -> Iterator[None]:
     """Remove the images that a node made for the files of workloads, at the end."""
     with closing(docker.APIClient(version="auto")) as client:
+
+        def listed() -> list:
+            # Docker fails to list images while another test removes one.
+            with suppress(docker.errors.NotFound):
+                return [client.images(filters={"label": f"{LABEL_FILES}={node_uid}"})]
+            return []
+
         try:
             yield
         finally:
-            for image in client.images(filters={"label": f"{LABEL_FILES}={node_uid}"}):
+            for image in eventually(listed, "a list of the images")[0]:
                 remove_image(client, image["Id"])
 
 

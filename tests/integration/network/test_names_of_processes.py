@@ -121,7 +121,12 @@ def node_of(home: Home, service: str, node: str = "pi", port: int = 7000) -> str
 def test_one_half_of_a_connection_goes_on_after_the_other_has_ended(cluster: Home, service: bytes) -> None:
     data = os.urandom(20_000_000)
     eventually(lambda: node_of(cluster, service.decode()) in {"pi", "far", "nas"}, "the service")
-    assert ask(cluster, b"to %s\nsum\n%s" % (service, data)) == hashlib.sha256(data).digest()
+    with (
+        connect(cluster, b"to %s\nsum\n%s" % (service, data)) as connection,
+        connection.makefile("rb") as answer,
+    ):
+        connection.shutdown(socket.SHUT_WR)
+        assert answer.read() == hashlib.sha256(data).digest()
 
 
 @pytest.mark.parametrize("service", [b"GATE", b"STORE", b"NEAR"])

@@ -74,7 +74,7 @@ def test_a_published_port_leads_to_each_replica_in_turn(world: World) -> None:
     assert f"of web itself has port {own} there" in done.stderr
     world.stratoswarm_ok("stop", "web")
     done = world.stratoswarm("run", "--name", "web", "--replicas", "2", "-p", f"{port}:", *server)
-    assert f"web can be reached at 127.0.0.1:{port}" in done.stderr
+    assert f"web is published at 127.0.0.1:{port}" in done.stderr
     eventually(lambda: world.workload("web").get("running") == 2, "both running")
     eventually(lambda: Counter(fetch(port).split()[0] for _ in range(10)) == {"0": 5, "1": 5}, "turns")
     taken = world.stratoswarm("run", "--name", "other", "-p", str(port), "--", "true")
@@ -90,7 +90,7 @@ def test_a_port_is_published_at_the_one_address_that_was_asked_for(world: World)
     port = free_port()
     server = ("--", "/usr/bin/python3", "-c", SERVER)
     done = world.stratoswarm("run", "--name", "web", "-p", f"127.0.0.2:{port}:", *server)
-    assert f"web can be reached at 127.0.0.2:{port}" in done.stderr, done.stderr
+    assert f"web is published at 127.0.0.2:{port}" in done.stderr, done.stderr
     eventually(lambda: _answers(port, "127.0.0.2"), "an answer")
     assert not _answers(port)
 
@@ -233,7 +233,7 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
         told = f"port {port} of the coordinator is taken by "
         done = world.stratoswarm("run", "--name", "web", "-p", f"{port}:", *server)
         assert (done.returncode, told in done.stderr) == (1, True)
-        assert "web can be reached at" not in done.stderr
+        assert "web is published at" not in done.stderr
         for words in (("ps",), ("inspect", "web"), ("why", "web")):
             said = world.stratoswarm_ok(*words)
             assert told in said, words
@@ -298,7 +298,7 @@ def test_datagrams_reach_a_container_and_each_client_gets_its_own_answers(
         done = world.stratoswarm(
             "run", "--name", "names", "--restart", "always", *publish, "-d", image, "--", "echo", "53"
         )
-        assert f"names can be reached at 127.0.0.1:{port} (UDP)" in done.stderr
+        assert f"names is published at 127.0.0.1:{port} (UDP)" in done.stderr
         taken = world.stratoswarm("run", "--name", "more", *publish, "-d", image, "--", "echo", "53")
         assert (taken.returncode, "SWL-530" in taken.stderr) == (2, True)
         clients = [sockets.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) for _ in range(3)]

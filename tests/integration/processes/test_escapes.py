@@ -65,6 +65,7 @@ def device(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Device]:
         ip(host, "route", "add", f"{PLACE}/32", "via", cloud.address)
         server = made.start(cloud.command([sys.executable, "-c", SERVER]), "cloud.log")
         use_open_python(made)
+        made.forks = False  # the test reads the agent's environment
         made.program = program
         made.start_coordinator(host=host, bind=host.address)
         made.agent = made.device("device", token=made.token("--allow", "docker"), host=host)

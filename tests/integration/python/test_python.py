@@ -217,7 +217,7 @@ def test_small_raspberry_pis_get_what_their_own_index_has(
     wheels = [f"native-1.0-cp311-cp311-linux_{machine}.whl", "plain-1.0-py3-none-any.whl"]
     assert sorted(one.name for one in into.iterdir()) == wheels
     other = Interpreter("cp311", "manylinux_2_36_ppc64le")
-    assert pip.download(pip.find(), other, ["native"], tmp_path, into) == "there is no wheel of native"
+    assert pip.download(pip.find(), other, ["native"], tmp_path, into).text == "there is no wheel of native"
 
 
 @pytest.mark.timeout(300)

@@ -104,7 +104,7 @@ def test_a_released_version_and_todays_do_all_their_work_together(
     eventually(lambda: world.workload("steady").get("state") == "stopped", "the work being stopped")
     left = world.swarmlet("leave", "--data-dir", str(world.directory / "pi"))
     assert left.returncode == 0, left.stderr
-    assert world.ask("/v1/nodes")["items"] == []
+    eventually(lambda: world.ask("/v1/nodes")["items"] == [], "the node being removed")
 
 
 def test_a_released_agent_joins_with_an_ephemeral_token(world: Dated, released: Programs) -> None:

@@ -23,10 +23,12 @@ def test_the_advice_to_push_names_the_image_that_is_missing(monkeypatch, missing
     spec = Part(image="mydb:1", before=[Part(image=None), Part(image="db:1"), Part(image="db:10")])
     item = Part(name="web", spec=spec, assignments=[replica])
     said: list[str] = []
-    push_adviser(Part(say=said.append))(item)
-    assert said == [
-        f"this machine has {missing}; next: stratoswarm image push {missing}, then start web anew"
-    ]
+    for scope in ("", "room=lab"):
+        push_adviser(Part(users=Part(me=lambda scope=scope: Part(scope=scope))), Part(say=said.append))(item)
+    assert (
+        said[0] == f"this machine has {missing}; next: stratoswarm image push {missing}, then start web anew"
+    )
+    assert "ask an administrator" in said[1]
 
 
 def test_a_coordinator_that_cannot_wait_is_asked_to_only_once() -> None:

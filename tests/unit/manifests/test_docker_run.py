@@ -68,3 +68,8 @@ def test_what_cannot_be_the_same_is_a_fault(rest: str, why: str) -> None:
 def test_any_command_gives_yaml_with_one_service_or_a_fault(pieces: list[str]) -> None:
     with contextlib.suppress(FaultyError):
         assert len(yaml.safe_load(to_compose("docker run " + "".join(pieces)))["services"]) == 1
+
+
+def test_a_word_of_very_many_short_options_is_read_in_one_pass() -> None:
+    service = yaml.safe_load(to_compose(f"docker run -{'it' * 200_000}p80:80 web"))["services"]["web"]
+    assert (service["tty"], service["ports"]) == (True, ["80:80"])

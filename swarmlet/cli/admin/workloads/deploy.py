@@ -14,7 +14,7 @@ from swarmlet.client.deploy import ports
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.rollout import follow
-from swarmlet.errors import Code, Exit, SwarmletError
+from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.states import FINISHED
 from swarmlet.model.workload import ends_by_itself
@@ -147,8 +147,12 @@ def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries
     _show(view, output, render)
     ports.warn_taken(view.items if tries_ports else (), render)
     ports.tell_domains(view.items, render)
-    homeless = [item for item in view.items if item.reason and not item.nodes]
-    return Exit.NO_NODE_FITS if homeless else Exit.DONE
+    for item in view.items:
+        if item.reason and not item.nodes:
+            detail = {"app": view.app or item.name, "workloads": item.name, "reasons": item.reason}
+            hint = item.remedy or "change the file, or add a node that can run it"
+            return render.fail(error(Code.NO_NODE_FOR_APPLICATION, **detail, hint=hint))
+    return Exit.DONE
 
 
 # ---- what is shown

@@ -137,7 +137,7 @@ def _why_silent(workload: WorkloadView, since: str | None) -> str:
     silent = "wrote nothing" if workload.state in FINISHED else "has written nothing so far"
     since = "" if since is None else f" since {since}"
     why = f": {workload.reason}" if workload.reason else ""
-    return f"{workload.name} {silent}{since}; it is {workload.state}{why}"
+    return f"{workload.name} {silent}{since}; it is {workload.condition or workload.state}{why}"
 
 
 def _previous(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:

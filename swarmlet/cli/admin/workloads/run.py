@@ -151,7 +151,7 @@ def _followed(  # noqa: PLR0913 - a workload, the options, and how long to wait
         if args.wait:
             item = wait.until_over(api, item, render, limit_s)
         elif args.detach:
-            wait.delay_reporter(render)(item)
+            wait.delay_reporter(api, render)(item)
         else:
             item = wait.until_placed(api, item, render)
             item = wait.after_first_moments(api, item) if may_miss_file else item

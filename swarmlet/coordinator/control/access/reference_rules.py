@@ -159,7 +159,9 @@ def _secret(_part: Part, reference: Reference) -> Objection:
 
 
 def _published(_part: Part, reference: Reference) -> Objection:
-    hint = "stratoswarm port-forward  reaches it from one machine"
+    hint = (
+        f"{_ASK}; or leave the port out, and reach it from your machine with  stratoswarm port-forward NAME"
+    )
     return Objection(f"publishes port {reference.name} on the coordinator", hint)
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace as changed
 from swarmlet.coordinator.control.access.roles import Access
 from swarmlet.coordinator.control.context import Context, Services, no_notes
 from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_within
+from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
@@ -100,6 +101,7 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         outbox=_MISSING,
         troubles=tuple,
         hosts=tuple,
+        address=KnownAddress,
     )
 
 

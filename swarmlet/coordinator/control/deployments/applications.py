@@ -9,6 +9,8 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments import project_volumes
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.colocation import (
     AppPlacement,
     Best,
@@ -19,13 +21,14 @@ from swarmlet.coordinator.scheduling.colocation import (
     runs_on,
 )
 from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.pending_reasons import remedy
+from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import unique_name
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
@@ -78,7 +81,9 @@ def _named(
     cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], names: Mapping[str, str]
 ) -> list[WorkloadSpec]:
     """Return workloads under their unique ``names``, with the owners that their shared volumes had."""
-    is_spread = bool(why_spread(cluster, app, [spec.name for spec in specs if spec.together]))
+    is_spread = (
+        len({uid for uid, _, _ in _homes(cluster, app, [spec.name for spec in specs if spec.together])}) > 1
+    )
     rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
     before = [row.spec for row in sorted(rows, key=lambda row: row.created_ms)]
     own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
@@ -107,24 +112,34 @@ def _placed(spec: WorkloadSpec, names: Mapping[str, str], *, is_spread: bool) ->
     return replace(_renamed(spec, names), service=service, together=together, container=options)
 
 
-def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str:
-    """Return why workloads, by own names, cannot run together with their application; empty if they can."""
-    rows = (cluster.workloads[item] for item in cluster.names.of_app(app) if joining)
-    members = [row for row in rows if row.spec.together or row.spec.own_name in joining]
-    homes = sorted(
-        (home.node_uid, row.spec.own_name, number)
-        for row in members
-        for number in (() if row.stopping else row.numbers)
+def _homes(
+    cluster: ClusterState, app: str, joining: Collection[str]
+) -> list[tuple[str, WorkloadRecord, int]]:
+    """Return the node, workload and replica of the data that has to be together for these workloads."""
+    rows = (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if joining)
+    return [
+        (home.node_uid, row, number)
+        for row in rows
+        if (row.spec.together or row.spec.own_name in joining) and not row.stopping
+        for number in row.numbers
         if (home := home_of(cluster, row, number)) is not None
-    )
-    nodes = list(dict.fromkeys(cluster.nodes[uid].name for uid, _, _ in homes))
-    if not nodes[1:]:
+    ]
+
+
+def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str:
+    """Return why workloads, by own names, cannot run together; empty if they can, or must not anyway."""
+    homes = _homes(cluster, app, joining)
+    nodes = [cluster.nodes[uid] for uid in sorted({uid for uid, _, _ in homes})]
+    constraints = [one for _, row, _ in homes for one in demand_of(row.spec).constraints]
+    target = next((node for node in nodes if unmet(constraints, node) is None), None)
+    if not nodes[1:] or target is None:
         return ""
-    _, name, number = homes[-1]
+    _, row, number = next(home for home in homes if home[0] != target.node_uid)
+    of_pods = " (with kubectl: delete the Service, and apply it again)" if row.spec.pod else ""
     return (
         f"{few(sorted(joining), 5)} cannot run together: that needs one node, and the data is on"
-        f" {few(sorted(nodes), 5)}; bring it together, as by  stratoswarm migrate {app}/{name} --replica"
-        f" {number} --to {nodes[0]}  and deploy again (with kubectl: delete the Service, and apply it again)"
+        f" {few(sorted(node.name for node in nodes), 5)}; bring it together, as by  stratoswarm migrate"
+        f" {app}/{row.spec.own_name} --replica {number} --to {target.name}  and deploy again{of_pods}"
     )
 
 
@@ -175,6 +190,8 @@ def seat_for(
     if best.may_come:
         return AppPlacement(None, best.reason)
     reasons, advice = _why_no_seat(cluster, pool, together, best)
+    if any(spec.devices and not spec.pod for spec in together):
+        advice += "; if it does not need its devices, deploy it with  --without devices"
     raise error(Code.NO_NODE_FOR_APPLICATION, app=app, workloads=names, reasons=reasons, hint=advice)
 
 
@@ -187,8 +204,8 @@ def _why_no_seat(
     if unfit is None and len(together) > 1:
         return best.reason, _SPREAD
     if (advice := remedy(cluster, best.demand)) or unfit is None or len(together) == 1:
-        return best.reason, advice or "stratoswarm nodes ls"
+        return best.reason, advice or last_resort(cluster, best.demand)
     # Constraints that contradict each other would hide why this workload cannot run anywhere.
     spec, result = unfit
     reasons = f"{spec.own_name} does not fit even alone: {result.reason}"
-    return reasons, remedy(cluster, result.demand) or "stratoswarm nodes ls"
+    return reasons, remedy(cluster, result.demand) or last_resort(cluster, result.demand)

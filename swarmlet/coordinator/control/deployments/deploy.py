@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.contents import refuse_missing
-from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
     domain_claims,
     file_volumes,
@@ -30,7 +30,7 @@ from swarmlet.coordinator.control.deployments.applications import (
 from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
 from swarmlet.coordinator.control.deployments.compose_starts import settled
 from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
-from swarmlet.coordinator.control.deployments.differences import Difference, differences
+from swarmlet.coordinator.control.deployments.differences import Difference, differences, left_volumes
 from swarmlet.coordinator.control.deployments.in_place import in_place_warnings
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
@@ -45,20 +45,20 @@ from swarmlet.coordinator.control.images.deployment_images import NEW, errands_o
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
-from swarmlet.coordinator.control.workloads.submissions import submitted_spec
+from swarmlet.coordinator.control.workloads.submissions import refuse_hidden_name, submitted_spec
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, refuse
 from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.colocation import AppPlacement
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
@@ -188,6 +188,7 @@ async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentV
         await submitted_spec(context, workload, secrets.token_hex(8)),
         context.services.cluster.whole,
     )
+    refuse_hidden_name(context, spec.name)
     if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
         raise error(Code.NAME_TAKEN, name=spec.name)
     request = DeployRequest(workloads=(workload,), dry_run=True)
@@ -370,7 +371,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
             submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
-            new_version = _on_trial(context.services.cluster, sealer.asked(diff.row.workload_id, diff.spec))
+            new_version = _on_trial(context.services, sealer.asked(diff.row.workload_id, diff.spec))
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
@@ -390,19 +391,24 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
     )
 
 
-def _on_trial(cluster: ClusterState, asked: Asked) -> Asked:
+def _on_trial(services: Services, asked: Asked) -> Asked:
     """Return a new version with how it is judged; a check that the old one fails too decides nothing."""
-    spec, records = asked.spec, cluster.latest(asked.workload_id).values()
-    rollout, listening = cluster.workloads[asked.workload_id].rollout, cluster.listening
-    old = [listening.get(one.assignment_id) for one in records if is_live(one)]
-    never_listened = False in old and True not in old and not (rollout.port_check and rollout.active)
+    cluster, spec = services.cluster, asked.spec
+    row, records = cluster.workloads[asked.workload_id], cluster.latest(asked.workload_id).values()
+    was_public, is_public = (bool(one.ports or one.domains) for one in (row.spec, spec))
+    has_listened = any(
+        cluster.listening.get(one.assignment_id) if was_public else services.network.ports_of(one)
+        for one in records
+    )
+    has_listened |= row.rollout.port_check and row.rollout.active  # the version before a bad one did
     has_order = spec.together and spec.together.after
     has_check = spec.together and spec.together.image_health
     return replace(
         asked,
         joint=bool(has_order or spec.update.on_failure is OnFailure.REVERT),
         image_check=bool(has_check) and all(cause_of(one).kind != CauseKind.CHECK_FAILED for one in records),
-        port_check=not spec.pod and not never_listened,  # Kubernetes has its readiness probes
+        # Kubernetes has its readiness probes.
+        port_check=not spec.pod and (has_listened or (is_public and not was_public)),
     )
 
 
@@ -488,7 +494,17 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
         order=order if diff.change is Change.UPDATE else "",
         nodes=places,
         reason=reason,
+        remedy=_remedy(cluster, diff.spec) if reason and not places else "",
+        left_volumes=() if diff.row is None else left_volumes(diff.row.spec, diff.spec),
     )
+
+
+def _remedy(cluster: ClusterState, spec: WorkloadSpec) -> str:
+    """Return the advice for a workload that no node takes."""
+    demand = demand_of(spec)
+    advice = remedy(cluster, demand) or last_resort(cluster, demand)
+    has_limits = spec.pod and (demand.resources.cpu or demand.resources.memory_mb)
+    return f"{advice}; if its limits are too high, deploy it with  --without limits" if has_limits else advice
 
 
 def _starts_replicas(diff: Difference) -> bool:

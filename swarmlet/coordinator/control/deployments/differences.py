@@ -110,7 +110,7 @@ def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
 
 def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:
     """Return the change of a workload that belongs to the application."""
-    differs = tuple(changed_fields(before, spec))
+    differs = tuple(dict.fromkeys(changed_fields(before, spec)))
     counts = ""
     if spec.mode is not Mode.DAEMON and row.wanted != spec.replicas:
         counts = f"replicas {row.wanted} to {spec.replicas}"
@@ -169,10 +169,14 @@ def _files(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return "files " + _few(["in its folder" if path == "." else path for path in paths])
 
 
+def left_volumes(before: WorkloadSpec, after: WorkloadSpec) -> tuple[str, ...]:
+    """Return the names of the volumes that a new version no longer mounts."""
+    return tuple(sorted({one.name for one in before.volumes} - {one.name for one in after.volumes}))
+
+
 def _volumes(before: WorkloadSpec, after: WorkloadSpec) -> str:
-    removed = {volume.name for volume in before.volumes} - {volume.name for volume in after.volumes}
-    if removed:
-        return f"volumes ({_few(sorted(removed))} stays behind with what is in it)"
+    if removed := left_volumes(before, after):
+        return f"volumes ({_few([*removed])} stays behind with what is in it)"
     changed = [volume for volume in after.volumes if volume not in before.volumes]
     is_files = changed and all(volume.file or volume.listing for volume in changed)
     return f"files {_few([volume.path.strip('/') for volume in changed])}" if is_files else "volumes"
@@ -200,7 +204,7 @@ def _together(before: WorkloadSpec, after: WorkloadSpec) -> str:
         f"starts after {_few([*new.after]) or 'nothing'}": old.after != new.after,
         f"restarts with {_few(new.restart_with) or 'nothing'} from now on": old.restart_with
         != new.restart_with,
-        "the health check of its image": old.image_health != new.image_health,
+        "the health check of its image, if that has one": old.image_health != new.image_health,
     }
     return ", ".join(text for text, differs in texts.items() if differs)
 
@@ -212,6 +216,7 @@ def _container(before: WorkloadSpec, after: WorkloadSpec) -> str:
 
 _DESCRIBE: Final = {
     "container": _container,
+    "pod": lambda _before, _after: "its Kubernetes details, such as labels",
     "together": _together,
     "pulled": _pulled,
     "env": _env,

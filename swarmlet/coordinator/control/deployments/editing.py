@@ -10,12 +10,14 @@ import msgspec
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.roles import Role, name_of
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import pasted_files
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.written_file import deploy_file_of
 from swarmlet.model.pasted_file import FileView, PastedFile
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.responses import View
 
 #: Most bytes of a text that is kept.
@@ -25,12 +27,16 @@ _ABOUT: Final = "pasted-file"
 
 async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
     """Store a text sealed for the application of a workload, until its workloads are deleted."""
-    spec, services, data = lookup.workload(context, ref).spec, context.services, msgspec.json.encode(pasted)
+    row, services, data = lookup.workload(context, ref), context.services, msgspec.json.encode(pasted)
     if len(data) > LONGEST:
         raise invalid_request(f"a text of more than {LONGEST // 1024} kB is not kept", "keep it in a file")
+    name = pasted_files.name_of(row.spec.app, row.spec.name)
+    kept = await context.reader.read(pasted_files.pasted, name)
+    if kept and not _is_author(context, kept) and kept.at_ms >= _deployed_ms(services.cluster, row):
+        detail = f"{name_of(kept.actor)} pasted the text of what runs, and nothing was deployed since"
+        raise invalid_request(detail, "deploy a change first, or ask an administrator")
     if services.group is not None:
         await services.group.prepare(pasted_files.FORM, ())
-    name = pasted_files.name_of(spec.app, spec.name)
     await context.writer.apply(
         KeepPastedFile(
             at_ms=context.now_ms(),
@@ -44,6 +50,16 @@ async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
     return View()
 
 
+def _is_author(context: Context, kept: pasted_files.Pasted) -> bool:
+    return context.role is Role.ADMIN or kept.actor == context.actor
+
+
+def _deployed_ms(cluster: ClusterState, row: WorkloadRecord) -> int:
+    """Return when a workload of the same application was last created or updated."""
+    others = map(cluster.workloads.get, cluster.names.of_app(row.spec.app) if row.spec.app else ())
+    return max(max(one.created_ms, one.rollout.since_ms) for one in (row, *others) if one)
+
+
 async def file_of(context: Context, ref: str) -> FileView:
     """Return the kept text to its author and to administrators; else write a file that says the same.
 
@@ -53,7 +69,7 @@ async def file_of(context: Context, ref: str) -> FileView:
     row, cluster = lookup.workload(context, ref), context.services.cluster
     name, is_admin = pasted_files.name_of(row.spec.app, row.spec.name), context.role is Role.ADMIN
     kept = await context.reader.read(pasted_files.pasted, name)
-    if kept is not None and (is_admin or kept.actor == context.actor):
+    if kept is not None and _is_author(context, kept):
         fields = msgspec.json.decode(context.services.keys.unseal(kept.value, _ABOUT, name))
         return FileView(**fields, kept_by=name_of(kept.actor), kept_ms=kept.at_ms)
     shown, hint = shown_name(cluster, row.spec), "change the files that it came from:  stratoswarm deploy"

@@ -14,9 +14,11 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.conditions import with_condition
 from swarmlet.coordinator.views.links import port_links
-from swarmlet.coordinator.views.network import misleading_services, network_view
+from swarmlet.coordinator.views.network import misleading_services, network_view, why_names_fail
 from swarmlet.coordinator.views.workloads import current_status
+from swarmlet.link.network_messages import Names
 from swarmlet.model.brief_views import Link
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.states import WorkloadState
@@ -25,9 +27,12 @@ from swarmlet.model.views import DomainState, NetworkView, WorkloadView
 
 
 def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
-    """Return the status of a workload; while it runs, the reason names ports that do not lead to it."""
+    """Return the status of a workload; while it runs, the reason has ports and names that do not work."""
     cluster = services.cluster
     status = with_condition(cluster, row, current_status(cluster, row), services.clock.wall_ms())
+    if status.state is WorkloadState.RUNNING and not status.reason:
+        why = why_names_fail(cluster, services.network, row, Names.FAILED)
+        status = status.because(why, Cause(CauseKind.NO_NAMES)) if why else status
     unserved = services.publishing.unserved(row) if row.spec.ports else {}
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status

@@ -15,7 +15,7 @@ from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again
 from swarmlet.coordinator.feasibility.facts import demand_of, facts_of
-from swarmlet.coordinator.feasibility.filters import refuse
+from swarmlet.coordinator.feasibility.filters import refuse, unmet
 from swarmlet.coordinator.scheduling.rebalance import crowded_out, moving
 from swarmlet.coordinator.scheduling.sidecars import main_of
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
@@ -223,6 +223,11 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     return await _apply_decision(context, decide, row, context.intent())
 
 
+def _who_moves(context: Context, advice: str) -> str:
+    """Return the advice to move data, which a restricted user cannot follow."""
+    return f"ask an administrator, for whom  {advice}" if context.access.scope else advice
+
+
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
     """Move a replica to another node."""
     row = changeable(context, ref, "moved")
@@ -232,9 +237,8 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         detail = (
             f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot leave it alone"
         )
-        raise invalid_request(
-            detail, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it"
-        )
+        hint = _who_moves(context, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it")
+        raise invalid_request(detail, hint)
     replica = replica_to_move(row, request.replica)
     record = cluster.latest(row.workload_id).get(replica)
     if (record is None and not stays(row)) or (record and record.node_uid == target.node_uid):
@@ -245,14 +249,13 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     facts = facts_of(target) if place is None else place[1].facts
     refusal = refuse(demand_of(row.spec), target, facts, cluster.usage(target.node_uid))
     if refusal is not None:
-        raise invalid_request(
-            f"{target.name} cannot take {row.spec.name}: {refusal.reason}", "choose another node"
-        )
+        is_pinned = unmet(demand_of(row.spec).constraints, target) is not None
+        hint = "change its constraints and deploy it again, or " * is_pinned + "choose another node"
+        raise invalid_request(f"{target.name} cannot take {row.spec.name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
-        raise volumes.left_behind(
-            home, [(row, replica)], f"stratoswarm migrate {row.spec.name} --to {target.name}  takes it along"
-        )
+        hint = _who_moves(context, f"stratoswarm migrate {row.spec.name} --to {target.name}  takes it along")
+        raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
     waits = stays(row) and (node is None or node.state not in HEARD_OF)

@@ -15,7 +15,7 @@ from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.sealing.copied_values import FORM
-from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import RetryTasks, StopWorkload, SubmitWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -40,6 +40,7 @@ async def submit(context: Context, request: SubmitRequest) -> WorkloadView:
 async def create(context: Context, workload_id: str, spec: WorkloadSpec, intent: str) -> WorkloadView:
     """Store a workload that has passed its checks, if the cluster has its files."""
     await refuse_missing(context, [spec])
+    refuse_hidden_name(context, spec.name)
     asked = (await sealer_for(context.services, [spec])).asked(workload_id, spec)
     result = await context.writer.apply(
         SubmitWorkload(
@@ -57,6 +58,20 @@ async def create(context: Context, workload_id: str, spec: WorkloadSpec, intent:
     if row is None:
         raise error(Code.WORKLOAD_NOT_FOUND, name=result.workloads[0])
     return show_workload(context, row)
+
+
+def refuse_hidden_name(context: Context, name: str) -> None:
+    """Refuse the name of a workload that a restricted user does not see, and so cannot stop."""
+    cluster = context.services.cluster
+    hidden = (
+        cluster.whole.workloads[key]
+        for key in cluster.whole.names.named(name)
+        if key not in cluster.workloads
+    )
+    if any(not is_over(cluster.whole, row) for row in hidden):
+        raise error(
+            Code.NAME_TAKEN, name=name, instead="choose another --name: all users share one set of names"
+        )
 
 
 async def submitted_spec(context: Context, request: SubmitRequest, workload_id: str) -> WorkloadSpec:

@@ -42,6 +42,8 @@ class StatusError(Exception):
         self.message = message
         self.reason = reason or _REASONS.get(code, "InternalError")
         self.details = details or {}
+        #: The code of the catalogue's error behind it, if there is one.
+        self.error_code = ""
 
     def as_object(self) -> Object:
         """Return the ``Status``."""
@@ -64,7 +66,9 @@ def sentence_of(failure: SwarmletError, step: str = "") -> str:
 
 def from_catalogue(failure: SwarmletError) -> StatusError:
     """Return a failure of the catalogue with its code and its next step."""
-    return StatusError(status_of(failure), sentence_of(failure, _NEXT.get(failure.code, "")))
+    status = StatusError(status_of(failure), sentence_of(failure, _NEXT.get(failure.code, "")))
+    status.error_code = failure.code
+    return status
 
 
 def not_found(resource: Resource, name: str) -> StatusError:

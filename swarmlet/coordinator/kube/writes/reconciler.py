@@ -354,7 +354,7 @@ class Reconciler:
             )
             self._staging.warnings += view.warnings
             self._staging.warnings += (
-                f"{item.name}: {item.detail}" for item in view.items if "stays behind" in item.detail
+                f"{item.name}: {item.detail}" for item in view.items if item.left_volumes
             )
             for key in members.keys() - set(untouched):
                 await self._record_deployment(key, app)

@@ -25,14 +25,12 @@ from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.rollout import Phase
+from swarmlet.model.rollout import PROBATION_MS, Phase
 from swarmlet.model.spec import Condition
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pinned_image
 
-#: Milliseconds after a deployment in which a version that is through can still fail.
-PROBATION_MS: Final = 15 * 60_000
 #: Most workloads that a reason names for one cause.
 _NAMED: Final = 8
 

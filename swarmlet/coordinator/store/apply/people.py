@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
+from swarmlet.coordinator.store import pasted_files
 from swarmlet.coordinator.store.commands import (
     AddCredential,
     AddPrincipal,
@@ -45,6 +46,7 @@ def remove_principal(db: sqlite3.Connection, command: RemovePrincipal, effects: 
     db.execute("DELETE FROM credential WHERE name = ?", (command.name,))
     if not db.execute("DELETE FROM principal WHERE name = ?", (command.name,)).rowcount:
         raise error(Code.USER_NOT_FOUND, name=command.name)
+    pasted_files.disown(db, command.name)
     effects.person()
 
 

@@ -10,7 +10,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
-from swarmlet.coordinator.views.conditions import LISTEN_MS, Condition, why_looping
+from swarmlet.coordinator.views.conditions import LISTEN_MS, Condition, counted_down, why_looping
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
@@ -18,9 +18,10 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import ends_by_itself, is_service
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
 START_MS: Final = 300_000
@@ -165,7 +166,7 @@ def _of_schedule(
         ProblemKind.WORK_FAILED,
         key,
         setback.reason,
-        f"{_WHY if missed else _LOGS} {name}",
+        f"{_WHY} {name}" if missed else f"{_LOGS} {name};  to try again now:  stratoswarm trigger {name}",
         setback.since_ms,
         workload=workload,
         summary=f"{name} has missed a scheduled run" if missed else f"The last run of {name} failed",
@@ -186,11 +187,12 @@ def _of_replicas(
         if is_restarting or record.state is AssignmentState.FAILED:
             kind, cause = ProblemKind.WORK_DOWN if is_down else ProblemKind.WORK_AILING, cause_of(record)
             is_looping = status.condition == Condition.RESTARTING
-            detail = f"replica {record.replica}: {record.reason or 'it is starting again'}"
+            reason = counted_down(record.reason, record, now_ms)
+            detail = f"replica {record.replica}: {reason or 'it is starting again'}"
             if is_looping and not record.reason:
                 detail, cause = why_looping(record, now_ms)
             is_own = is_looping or cause.kind in CRASHES or (cause.code and cause.code not in NODE_FAULTS)
-            summary = "{} keeps restarting" if is_looping and not is_down else ""
+            summary = "{} keeps restarting" if is_looping else ""
             return _Trouble(kind, detail, _LOGS, cause, summary, "" if is_own else ON_NODE + record.node_uid)
     return None
 
@@ -213,6 +215,9 @@ def _of_condition(status: WorkloadStatus) -> _Trouble | None:
 def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Trouble | None:
     """Return the trouble of a workload that waits, or of which its node or its update says something."""
     is_old = now_ms - status.since_ms > START_MS
+    is_reverting = row.rollout.phase is Phase.REVERTING and not has_failed_update(row)
+    if is_reverting and not status.running and is_service(row.spec) and row.wanted:
+        return _Trouble(ProblemKind.WORK_DOWN, f"it is being rolled back to version {row.version}", _WHY)
     if status.state is WorkloadState.PENDING or (status.state is WorkloadState.STARTING and is_old):
         return _Trouble(ProblemKind.WORK_WAITS, status.reason, _WHY, status.cause, group=status.reason)
     is_early = (status.cause.kind == CauseKind.CHECK_PENDING and not is_old) or (
@@ -221,5 +226,8 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     is_steady = status.state is WorkloadState.RUNNING and not (ends_by_itself(row.spec) or row.rollout.active)
     if is_early or not status.reason or not (is_steady or row.rollout.obstacle):
         return None
+    if status.cause.kind == CauseKind.NO_NAMES:
+        summary = "{} cannot reach other services"
+        return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary, status.reason)
     summary = "The update of {} is held up" if row.rollout.obstacle else ""
     return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary)

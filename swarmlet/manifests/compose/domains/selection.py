@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import NamedTuple
 
 from swarmlet.manifests.compose.domains.routes import Container, Route
-from swarmlet.manifests.domains import normal_name, normal_path
+from swarmlet.manifests.domains import WrongFormError, normal_name, normal_path
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import MOST_DOMAINS, Domain
 
@@ -66,7 +66,7 @@ def _checked(route: Route, container: Container, objection: Callable[[str, Domai
         route = route._replace(host=normal_name(route.host))
         normal_path(route.path, exact=route.exact)
     except ValueError as why:
-        return route.refused(str(why).partition(": write")[0])
+        return route.refused(why.fault if isinstance(why, WrongFormError) else str(why))
     if is_cut:
         route = route.refused(f"{route.host}. ends with a dot, as if a variable were not set")
     if not route.port and len(container.ports) > 1:

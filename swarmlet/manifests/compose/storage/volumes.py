@@ -20,6 +20,7 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.folder_listing import MOST_ENTRIES
+from swarmlet.model.folders import why_closed
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of
@@ -354,6 +355,10 @@ class _Placing:
     def _elsewhere(self, mount: Mount) -> str:
         """Return what becomes of a folder of a device that nobody lends."""
         path = self._paths.whole(mount.source)
+        if mount.source not in self._written and (closed := why_closed(path)):
+            why = _ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
+            self._refuse(mount, why, is_of_device=True)
+            return ""
         if _FILE_NAME.search(path):
             self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
             return ""

@@ -237,7 +237,6 @@ services:
         "services.proxy.hostname",
         "services.proxy.environment.SLOT",
         "services.proxy.deploy.placement.constraints[0]",
-        "services.proxy.deploy.resources.reservations.memory",
     ]
 
 

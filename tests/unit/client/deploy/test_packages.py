@@ -15,6 +15,7 @@ from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
 
+NO_X = pip.Fault("there is no wheel of x", "x")
 PI = InterpreterView(abi="cp312", platform="musllinux_1_2_armv7l", nodes=("a", "b", "c", "d"))
 PC = InterpreterView(abi="cp312", platform="manylinux_2_36_x86_64", nodes=("pc",))
 NONE = "ERROR: Could not find a version that satisfies the requirement"
@@ -53,27 +54,25 @@ def test_pip_is_asked_for_wheels_of_the_other_machine_only() -> None:
     ],
 )
 def test_why_pip_failed_is_told_in_a_few_words(said: str, told: str) -> None:
-    assert pip.why(said) == told
+    assert pip.why(said).text == told
 
 
 def test_what_cannot_be_had_is_told_once_with_all_nodes_that_lack_it() -> None:
     assert refused([Chosen(PI, (wheel("a.whl"),))]) is None
-    refusal = refused([Chosen(PI, (), "there is no wheel of x"), Chosen(PC, (), "there is no wheel of x")])
+    refusal = refused([Chosen(PI, (), NO_X), Chosen(PC, (), NO_X)])
     assert refusal is not None
     assert refusal.fields["detail"] == (
         "there is no wheel of x for Python 3.12 on armv7l with musl (a, b, c and 1 more);"
         " nor for Python 3.12 on x86_64 with glibc 2.36 (pc)"
     )
     assert "check the name" in refusal.next
-    refusal = refused([Chosen(PI, (), "there is no wheel of x"), Chosen(PC, (wheel("x.whl"),))])
+    refusal = refused([Chosen(PI, (), NO_X), Chosen(PC, (wheel("x.whl"),))])
     assert refusal is not None
     assert "leave those nodes out" in refusal.next
 
 
 def test_what_pip_cannot_read_is_told_without_nodes() -> None:
-    refusal = refused(
-        [Chosen(PI, (), "Invalid requirement: 'a b'"), Chosen(PC, (), "there is no wheel of x")]
-    )
+    refusal = refused([Chosen(PI, (), pip.Fault("Invalid requirement: 'a b'")), Chosen(PC, (), NO_X)])
     assert refusal is not None
     assert refusal.fields["detail"] == "Invalid requirement: 'a b'"
     assert "correct the requirements" in refusal.next

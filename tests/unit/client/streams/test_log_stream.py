@@ -10,7 +10,7 @@ from swarmlet.client.streams import log_stream
 from swarmlet.errors import SwarmletError, error
 
 AWAY = error("SWL-700", path="/s", detail="nothing listens on it")
-HUNG_UP = error("SWL-700", path="/s", detail="it hung up (in the middle of its answer)")
+HUNG_UP = error("SWL-700", path="/s", detail="it hung up (in the middle of its answer)", hung_up="")
 NODE_AWAY = error("SWL-509", workload="w", node="pi", detail="the node is not connected")
 
 

@@ -193,7 +193,9 @@ async def api(tmp_path, *, planning: bool = True, mesh: QuietMesh | None = None)
         async with server.served(services, path):
             connector = aiohttp.UnixConnector(path)
             async with aiohttp.ClientSession(connector=connector) as session:
-                yield Client(session, parts, nodes, path)
+                client = Client(session, parts, nodes, path)
+                client.services = services
+                yield client
 
 
 WORK = {"kind": "process", "name": "work", "command": ["sleep", "1"]}

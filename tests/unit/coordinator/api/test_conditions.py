@@ -8,6 +8,7 @@ import pytest
 
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.store.commands import ReportObserved
+from swarmlet.link.network_messages import Names, NetworkReport
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
@@ -74,6 +75,19 @@ async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, 
         assert problem["cause"] == {"kind": "exited"}
         later(3 * period_s + 35)
         assert await shown(client) == (["running"], [])
+
+
+async def test_the_time_until_the_next_start_counts_down(tmp_path, later) -> None:
+    exited = {"reason": "exit code 1; starts again in 76 s", "cause": Cause(CauseKind.EXITED, retry_s=76)}
+    async with cluster(tmp_path) as client:
+        (key,) = await started(client, {**SERVICE, "name": "git"})
+        await observe(client, key, State.PREPARING, restarts=1, **exited)
+        later(70)
+        for text in (
+            (await listed(client))[0]["detail"],
+            (await client.ask("GET", "/v1/workloads/git"))[1]["reason"],
+        ):
+            assert int(text.split()[-2]) <= 6
 
 
 async def test_restarts_that_the_node_caused_are_one_problem_and_no_loop(tmp_path) -> None:
@@ -156,6 +170,26 @@ async def deploy(client: Client, *workloads: dict, app: str = "shop") -> list[st
     status, made = await client.ask("POST", "/v1/deployments", {"app": app, "workloads": workloads})
     assert status < 300, made
     return [item["workload_id"] for item in made["items"]]
+
+
+async def test_names_that_do_not_work_on_a_node_are_a_problem_until_they_do(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        (workload_id,) = await deploy(client, {**SERVICE, "name": "web"})
+        await observe(client, (await replicas(client, workload_id))[0], State.RUNNING)
+        for names_cause, said in ((Names.FAILED, ["web cannot reach other services"]), (Names.EARLY, [])):
+            client.services.network.put_report(client.uids[0], NetworkReport(workload_id, names=names_cause))
+            assert await summaries(client) == said
+
+
+async def test_advice_for_work_that_fits_nowhere_names_what_stands_in_its_way(tmp_path) -> None:
+    async with cluster(tmp_path, "nas", "pi") as client:
+        pinned = {**SERVICE, "name": "db", "constraints": ["name==nas"]}
+        await replicas(client, (await deploy(client, pinned))[0])
+        _, refusal = await client.ask("POST", "/v1/workloads/db/migrate", {"node": "pi"})
+        assert refusal["error"]["next"].startswith("change its constraints")
+        nowhere = {"app": "blog", "dry_run": True, "workloads": [{**pinned, "constraints": ["name==gone"]}]}
+        (item,) = (await client.ask("POST", "/v1/deployments", nowhere))[1]["items"]
+        assert item["remedy"] == "change the constraints, which no node meets: name==gone"
 
 
 async def test_what_fails_for_want_of_a_node_is_part_of_the_problem_of_that_node(tmp_path) -> None:

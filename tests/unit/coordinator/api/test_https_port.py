@@ -23,6 +23,7 @@ from swarmlet.coordinator.store.commands import (
     AddCredential,
     AddPrincipal,
     Grant,
+    LabelNode,
     RemovePrincipal,
     RevokeCredential,
 )
@@ -184,6 +185,22 @@ async def test_what_somebody_has_open_ends_with_the_right_to_it(tmp_path, how) -
         assert await far.ask("POST", "/v1/workloads", token, WORK) == (
             (403, "SWL-706") if how == "lowered" else (401, "SWL-705")
         )
+
+
+async def test_what_a_restricted_user_has_open_ends_when_a_node_loses_their_label(tmp_path) -> None:
+    async with outside(tmp_path) as far:
+        token, uid = await far.token("ana", Granted.OPERATOR), await far.parts.join("pi")
+        await far.parts.apply(Grant, name="ana", role=Granted.OPERATOR, scope="room=lab")
+        async with far.session.ws_connect(
+            f"{far.url}/v1/stream", headers={"Authorization": f"Bearer {token}"}
+        ) as page:
+            for labels in ({"room": "lab"}, {"floor": "2"}):
+                await far.parts.apply(LabelNode, node_uid=uid, labels=labels)
+            await page.send_str('{"id": 1, "topic": "nodes"}')
+            assert "pi" in await page.receive_str(timeout=10)
+            await far.parts.apply(LabelNode, node_uid=uid, labels={"room": "attic"})
+            while not page.closed:
+                await page.receive(timeout=10)
 
 
 async def test_an_open_stream_ends_when_its_token_expires(tmp_path) -> None:

@@ -12,7 +12,7 @@ from swarmlet.coordinator.mesh import work_events
 from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.audit import FREQUENT
-from swarmlet.coordinator.store.commands import AnyCommand, Prune
+from swarmlet.coordinator.store.commands import AnyCommand, Prune, RemovePrincipal
 from swarmlet.coordinator.store.pasted_files import pasted
 from swarmlet.coordinator.views import sentences
 from swarmlet.model.people import Granted
@@ -185,6 +185,10 @@ async def test_a_pasted_text_is_sealed_for_its_author_and_administrators_and_goe
             0,
             1,
         ]
+        assert "ana pasted the text" in await ask("PUT", "workloads/web/file", bob, {"text": ""})
+        await far.parts.apply(RemovePrincipal, name="ana")
+        ana = await far.token("ana", Granted.OPERATOR)
+        assert ["hunter2" in await ask("GET", "workloads/web/file", who) for who in (ana, root)] == [0, 1]
         assert not any(b"hunter2" in path.read_bytes() for path in tmp_path.rglob("cluster.db*"))
         await far.parts.apply(Prune)
         assert await far.parts.store.read(pasted, "/web")

@@ -22,7 +22,8 @@ from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.health.rules import with_output
 from tests.fakes.mesh import QuietMesh
 from tests.unit.coordinator.api.test_api import api, services_of
-from tests.unit.coordinator.api.test_problems import SERVICE, listed, started, turn
+from tests.unit.coordinator.api.test_conditions import WEB, deploy, observe, updated
+from tests.unit.coordinator.api.test_problems import SERVICE, listed, replicas, started, turn
 
 URL = "ntfy://127.0.0.1:9/hidden-topic"
 
@@ -197,6 +198,21 @@ async def test_a_service_that_was_stopped_is_not_called_fixed(opened) -> None:
         assert await home.titles(60) == ["shop is down"]
         await client.ask("POST", "/v1/workloads/shop/stop", {})
         assert await home.titles(90) == ["Closed: shop is down"]
+
+
+async def test_failed_updates_of_a_service_that_is_then_stopped_are_closed_by_one_message(opened) -> None:
+    async with opened() as (home, client):
+        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        workload_id, new = await updated(client)
+        for version in (3, 0):
+            await observe(client, new, AssignmentState.FAILED, exit_code=1, reason="exit code 1")
+            await client.parts.until(lambda: not client.parts.cluster.workloads[workload_id].rollout.active)
+            assert await home.titles(20) == ["The update of web failed"]
+            if version:
+                await deploy(client, {**WEB, "command": ["third"], "update": {"order": "start-first"}})
+                (new,) = await replicas(client, workload_id, version=version)
+        await client.ask("POST", "/v1/workloads/web/stop", {})
+        assert await home.titles(90) == ["Closed: The update of web failed"]
 
 
 async def test_a_broken_domain_is_one_message_and_not_over_while_its_node_is_down(opened) -> None:

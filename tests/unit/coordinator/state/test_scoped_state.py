@@ -6,6 +6,7 @@ import msgspec
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.scoped_state import ELSEWHERE, Section
+from swarmlet.coordinator.state.workload_status import is_down
 from swarmlet.coordinator.store.results import Result
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import VersionRecord
@@ -97,3 +98,4 @@ def test_a_replica_on_a_node_that_left_is_elsewhere() -> None:
     section.follow(Result(nodes=("uid-pi",)))
     assert section.nodes == {}
     assert section.latest("w")[0].node_uid == ELSEWHERE
+    assert not is_down(section.workloads["w"], section.latest("w").values(), section.nodes)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from swarmlet.cli.admin.workloads.why import about_network
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.views.network import network_view
-from swarmlet.link.network_messages import NetworkReport
+from swarmlet.link.network_messages import Names, NetworkReport
 from swarmlet.model.network_spec import Service, ServicePort
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
@@ -67,6 +67,15 @@ def test_a_name_without_a_port_says_why(fields, change, why) -> None:
     named.run(service("shop/db", **fields), "b", ports=())
     change(named)
     assert view(named).reaches == (ReachView("db", ("db",), why=why),)
+
+
+@pytest.mark.parametrize("cause", Names)
+def test_a_workload_whose_node_gives_it_no_names_is_not_said_to_reach_others(cause: Names) -> None:
+    named = Named()
+    named.run(service("shop/web"), "a")
+    named.run(service("shop/db"), "b", ports=(5432,))
+    named.state.put_report("a", NetworkReport("shop-web", names=cause))
+    assert "it does not reach db: service names do not work on a" in about_network(view(named))
 
 
 @pytest.mark.parametrize(

@@ -779,3 +779,23 @@ def test_notices_about_keys_in_a_list_name_those_keys() -> None:
     paths = ["services.a.secrets[0].uid", "services.a.secrets[1].uid", "services.a.secrets[0].mode"]
     notices = grouped(Fault(number, path, "is not kept") for number, path in enumerate(paths))
     assert [notice.path for notice in notices] == ["services.a.secrets.uid (2 entries)", paths[2]]
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("cap_add: [SYS_ADMIN]", "the capability SYS_ADMIN"),
+        ("ipc: host", "the IPC namespace of the host"),
+        ("volumes: ['/run/user/1000/podman/podman.sock:/s:ro']", "the engine's socket"),
+        ("volumes: ['/var/lib:/s:ro']", "no device can share /var/lib"),
+        (f"networks: {{default: {{aliases: {[f'n{number}' for number in range(40)]}}}}}", "41 names"),
+    ],
+)
+def test_a_refusal_says_what_is_refused(line: str, said: str) -> None:
+    (wrong,) = read_all(f"services:\n  web:\n    image: web\n    {line}\n")[2]
+    assert said in wrong
+
+
+def test_a_merge_of_a_list_of_texts_is_one_fault_at_its_own_line() -> None:
+    _, faults = read(b"x-l: &l\n  - A=1\n  - B=2\nenv:\n  <<: *l\n", "compose.yaml")
+    assert [fault.line for fault in faults] == [5]

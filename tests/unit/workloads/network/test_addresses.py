@@ -76,6 +76,15 @@ def test_the_line_of_an_external_name_follows_its_address_and_goes_with_it(names
     assert with_names(f"{OWN}192.0.2.1\tmail\n", names, {"mail"}) == OWN + after
 
 
+def test_a_name_leaves_its_address_in_an_earlier_subnet_and_stays_at_the_containers_own() -> None:
+    kept, names = (
+        "127.0.0.1\tlocalhost\n10.0.6.39\tdb\n",
+        dict.fromkeys(("localhost", "db", "web"), "10.0.7.252"),
+    )
+    after = with_names(f"{kept}10.0.1.252\tweb\n", names, {"10.0.7.252", *names}, ["10.0.6.39"])
+    assert after == f"{kept}10.0.7.252\tweb\n"
+
+
 def test_services_of_other_namespaces_get_the_addresses_and_ports_that_are_left() -> None:
     known = allocated({}, "abcdefz", SUBNET, (), spare="abcdef")
     assert known.keys() == set("abcdez")
