@@ -27,6 +27,7 @@ import docker
 import pytest
 
 from tests.fakes.images import build_program, image_tar, shell_tar
+from tests.integration.namespaces import Host
 
 START_S = 60.0
 #: Who a rootless engine runs as, and the users it may give to containers. The kernel gives each user 200
@@ -40,13 +41,14 @@ _USR = os.environ.get("ENGINES_USR")
 class Cell:
     """Namespaces of processes, mounts and networks: whatever runs there ends with it."""
 
-    def __init__(self, place: Path) -> None:
-        """Keep what is made in ``place``."""
+    def __init__(self, place: Path, host: Host | None = None) -> None:
+        """Keep what is made in ``place``; with a ``host``, share its network."""
         self.place = place
+        network = ["nsenter", f"--net=/var/run/netns/{host.namespace}"] if host else ["unshare", "--net"]
         # Podman searches dpkg's lists for seconds, and they know nothing of these programs.
         programs = f"mount --bind {_USR} /usr && mount -t tmpfs none /var/lib/dpkg || exit; " if _USR else ""
         self._outer = subprocess.Popen(
-            ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--mount", "--net", "--",
+            [*network, "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--mount", "--",
              "sh", "-c", f"{programs}ip link set lo up; echo up; while :; do sleep 1; done"],
             stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
@@ -98,17 +100,17 @@ class Cell:
 
 
 @contextlib.contextmanager
-def cell() -> Iterator[Cell]:
+def cell(host: Host | None = None, *, is_quiet: bool = False) -> Iterator[Cell]:
     """A cell, and a directory with a short name: sockets below it have long ones."""
     place = Path(tempfile.mkdtemp(prefix="swl-", dir="/tmp"))
     place.chmod(0o755)
-    made = Cell(place)
+    made = Cell(place, host)
     try:
         yield made
     finally:
         made.end()
         with contextlib.suppress(FileNotFoundError):  # for a test that fails
-            print(f"---- the engine's log\n{(place / 'log').read_text()[-3000:]}")
+            print("" if is_quiet else f"---- the engine's log\n{(place / 'log').read_text()[-3000:]}", end="")
         shutil.rmtree(place, ignore_errors=True)
 
 
@@ -205,7 +207,7 @@ def _runtime() -> str:
     return "runc" if shutil.which("runc") else "crun"
 
 
-def restart_dockerd(made: Cell) -> None:
+def restart_dockerd(made: Cell, **options: bool) -> None:
     """End the Docker engine of a cell, and start it again a little later."""
     pid = made.place / "docker.pid"
     made.start(f"kill $(cat {pid})")
@@ -214,11 +216,11 @@ def restart_dockerd(made: Cell) -> None:
         assert time.monotonic() < until, "the engine does not end"
         time.sleep(0.1)
     time.sleep(1.5)
-    answering(dockerd(made), made.place / "log").close()
+    answering(dockerd(made, **options), made.place / "log").close()
 
 
-def dockerd(made: Cell, *, forwards: bool = False, bridges: bool = False) -> Path:
-    """Start a Docker engine with live-restore in a cell and return its socket."""
+def dockerd(made: Cell, *, forwards: bool = False, bridges: bool = False, live_restore: bool = True) -> Path:
+    """Start a Docker engine in a cell and return its socket."""
     place = made.place
     store = {"features": {"containerd-snapshotter": True}} if _USR else {"storage-driver": "vfs"}
     (place / "daemon.json").write_text(json.dumps(store))
@@ -226,6 +228,6 @@ def dockerd(made: Cell, *, forwards: bool = False, bridges: bool = False) -> Pat
     made.start(
         f"exec dockerd --config-file {place}/daemon.json -H unix://{place}/docker.sock "
         f"--data-root {place}/data --exec-root {place}/exec --pidfile {place}/docker.pid "
-        f"--live-restore {'' if bridges else without}"
+        f"--live-restore={str(live_restore).lower()} {'' if bridges else without}"
     )
     return place / "docker.sock"

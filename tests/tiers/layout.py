@@ -11,8 +11,8 @@ AREAS = {
     **{
         name: f"tests/integration/{name}"
         for name in (
-            "node", "coordinators", "dashboard", "upgrade", "network", "compose", "containers", "data",
-            "kube", "python", "deploy", "processes", "joining", "commands",
+            "journeys", "node", "coordinators", "dashboard", "upgrade", "network", "compose", "containers",
+            "data", "kube", "python", "deploy", "processes", "joining", "commands",
         )
     },
     "image": "tests/image",

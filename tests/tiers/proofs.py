@@ -76,6 +76,12 @@ PROOFS = {
         ("optimised", "base", "caddy"),
         around=_ENGINES_WITH_BASE,
     ),
+    "journeys": Proof(
+        "every two features work together; SEED=n chooses other journeys, JOURNEYS=NAME some",
+        ("busybox", "micromamba"),
+        ("caddy", "kubectl"),
+        around=_ENGINES,
+    ),
     "low-data": Proof("an idle node sends few bytes a day, with and without low-data mode", ("ip",)),
     "programs": Proof("databases and web servers keep their data through updates and power cuts", _IMAGES),
     "life": Proof("an app loses no write through twenty updates, a move and a restore", _IMAGES),

@@ -1,0 +1,1 @@
+"""Features in combination on real clusters, judged from outside. CONTRIBUTING.md explains them."""

@@ -1,0 +1,83 @@
+"""Takes one step of a journey by the library, or by the requests that the dashboard sends.
+
+Usage: ``python -m tests.integration.journeys.front_ends library|dashboard STEP ARGUMENT...``
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from pathlib import Path
+
+from swarmlet.client import Swarm
+from swarmlet.client.wait import is_over
+from swarmlet.errors import SwarmletError, error
+from swarmlet.model.backups import BackupRequest, FolderRestoreRequest, MoveRequest, TransferList
+from swarmlet.model.pasted_file import PastedFile
+from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
+
+
+def paste(swarm: Swarm, file: str) -> None:
+    deployments = swarm.api.deployments
+    found = deployments.translate(PastedFile(text=Path(file).read_text()))
+    assert found.request, found.faults
+    for digest, content in found.contents.items():
+        deployments.upload(digest, iter([content]), len(content), offset=0, size=len(content))
+    deployments.apply(found.request)
+
+
+def until_transferred(swarm: Swarm, begun: TransferList) -> None:
+    ours, ids = begun.items, {one.id for one in begun.items}
+    while not all(one.ended for one in ours):
+        time.sleep(0.5)
+        ours = [one for one in swarm.api.volumes.transfers().items if one.id in ids]
+    for one in ours:
+        if one.code:
+            raise error(one.code, **one.fields)
+
+
+def stop_all(swarm: Swarm, *, waits: bool) -> None:
+    workloads = swarm.api.workloads
+    for one in workloads.list().items:
+        swarm.workload(one.workload_id).stop() if waits else workloads.stop(one.workload_id)
+    while not all(map(is_over, workloads.list().items)):
+        time.sleep(0.5)
+
+
+def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
+    api = swarm.api
+    match step, *words:
+        case "deploy", file:
+            swarm.deploy(file) if waits else paste(swarm, file)
+        case "revert", name:
+            api.workloads.steer_update(name, SteerRequest(action=UpdateAction.REVERT))
+        case "scale", name, count:
+            swarm.workload(name).scale(int(count)) if waits else api.workloads.scale(
+                name, ScaleRequest(replicas=int(count))
+            )
+        case "stop", _:
+            stop_all(swarm, waits=waits)
+        case "migrate", name, node:
+            if (begun := api.volumes.move(MoveRequest(node=node, workload=name))).items:
+                until_transferred(swarm, begun)
+            else:  # it has no data
+                api.workloads.migrate(name, MigrateRequest(node=node, replica=0))
+        case "backup", app:
+            until_transferred(swarm, api.volumes.back_up(app, BackupRequest(folder="backups")))
+        case "restore", app, *node:
+            request = FolderRestoreRequest(folder="backups", to="".join(node), replace=True)
+            until_transferred(swarm, api.volumes.restore_backup(app, request))
+        case ("look",):
+            print(*(one.name for one in swarm.workloads()), len(api.cluster.problems().items))
+            if waits:
+                assert swarm.run(["true"]).wait(timeout=60) == 0
+
+
+if __name__ == "__main__":
+    front, step, *arguments = sys.argv[1:]
+    try:
+        with Swarm() as cluster:
+            take(cluster, step, arguments, waits=front == "library")
+    except SwarmletError as failure:
+        print(f"error {failure}\nnext: {failure.next}")
+        sys.exit(failure.exit_code)

@@ -1,0 +1,86 @@
+"""The dimensions of a journey, and a set of journeys that has every pair of their values. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+import covertable
+
+BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy")
+RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as")
+DIMENSIONS = {
+    "work": ("container", "process", "script", "schedule", "setup"),
+    "layout": ("one-node", "spread", "pinned", "two-replicas"),
+    "data": ("no-data", "volume", "file", "host-folder"),
+    "reach": ("port", "name", "domain"),
+    "user": ("local-admin", "admin", "operator", "restricted"),
+    "front": ("cli", "library", "dashboard", "kubectl"),
+    "action": ("deploy", "update", *BAD_UPDATES, "roll-back", "scale", "stop-start", *RESTORES, "migrate",
+               "remove"),
+    "event": ("no-event", "agent-killed", "engine-restarted", "pruned", "node-lost", "coordinator-restarted",
+              "upgrade"),
+}  # fmt: skip
+
+
+class Journey(NamedTuple):
+    """One value of each dimension."""
+
+    work: str
+    layout: str
+    data: str
+    reach: str
+    user: str
+    front: str
+    action: str
+    event: str
+
+    def __str__(self) -> str:
+        return ",".join(self)
+
+    @classmethod
+    def named(cls, name: str) -> Journey:
+        return cls(*name.split(","))
+
+    @property
+    def has_containers(self) -> bool:
+        return self.work not in PROCESSES
+
+    @property
+    def keeps_records(self) -> bool:
+        return self.data in {"volume", "host-folder"}
+
+
+PROCESSES = ("process", "script", "schedule")
+#: Values that make no sense together, with the reason. What the product refuses is judged instead.
+EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
+    "processes have no engine and no mounts": (PROCESSES, ("engine-restarted", "pruned", "host-folder")),
+    "a setup task and its service run together": (("setup",), ("spread", "two-replicas")),
+    "each replica has its own data": (("two-replicas", "scale"), ("volume", "host-folder")),
+    "a backup has only volumes": (RESTORES, ("no-data", "file", "host-folder", "two-replicas")),
+    "a scheduled run fails in one way": (("schedule",), BAD_UPDATES[1:]),
+    "a pasted file brings no script along": (("script",), ("dashboard",)),
+    "only the command line restores from a file": (("library", "dashboard"), ("restore-file", "restore-as")),
+    "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
+    "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
+    "only the command line removes volumes and whole apps": (("library", "dashboard"), ("remove",)),
+}  # fmt: skip
+
+
+def makes_sense(values: Collection[str]) -> bool:
+    """Return whether some values may be in one journey."""
+    chosen = set(values)
+    return not any(chosen & {*one} and chosen & {*other} for one, other in EXCLUDED.values())
+
+
+def cover(seed: int) -> list[Journey]:
+    """Return journeys in which every two values meet that can; each seed gives other ones."""
+
+    def lacks(values: Collection[str]) -> dict[str, object]:
+        names = (name for name, known in DIMENSIONS.items() if {*known} & {*values})
+        has = [{"operator": "in", "left": name, "values": [*values]} for name in names]
+        return {"operator": "not", "condition": {"operator": "or", "conditions": has}}
+
+    rules = [{"operator": "or", "conditions": [lacks(one), lacks(other)]} for one, other in EXCLUDED.values()]
+    factors = {name: [*values] for name, values in DIMENSIONS.items()}
+    return [Journey(**row) for row in covertable.make(factors, constraints=rules, salt=str(seed))]
