@@ -145,6 +145,7 @@ def _searched(node: ast.AST) -> list[ast.expr]:
 def test_no_code_decides_by_the_wording_of_a_reason() -> None:
     """Use ``cause_of`` (``model/causes.py``) instead."""
     sentences = {"reason", "pending_reason", "state_reason", "why", "obstacle", "failing", "said"}
+    sentences |= {"detail", "next_step", "remedy", "summary"}
     offenders = [
         f"{path.relative_to(PACKAGE)}:{text.lineno}"
         for path in PACKAGE.rglob("*.py")

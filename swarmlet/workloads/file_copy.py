@@ -241,3 +241,9 @@ def commands(
     words = ("in" if into else "out", path, *places)
     # If this agent is installed in a user's home, no workload can run its interpreter.
     return (python, "-I", "-S", "-c", _PYTHON, *(as_bytes(word).hex() for word in words)), by_shell
+
+
+def missing_folder(line: str) -> str | None:
+    """Return the folder that a command did not find. All versions write this error line alike."""
+    found = re.fullmatch("there is no folder (.*)", line)
+    return found[1] if found else None

@@ -31,6 +31,7 @@ TOLD_BY_MANUAL = {
     "SecurityOpt": (Difference.SETUID, ""),
     "OomScoreAdj": (Difference.MEMORY, ""),
     "MemorySwap": (Difference.MEMORY, ""),
+    "MemoryReservation": (Difference.RESERVES, ""),
     "LogConfig": (Difference.OUTPUT, ""),
     "AttachStdin": (Difference.OUTPUT, ""),
     "AttachStdout": (Difference.OUTPUT, ""),
@@ -45,7 +46,7 @@ TOLD_BY_MANUAL = {
 #: The key whose warning tells that a trait differs, unless both have one name.
 KEY_OF = {
     "Capabilities": "cap_add", "CgroupnsMode": "cgroup", "CpusetCpus": "cpuset", "DnsOptions": "dns_opt",
-    "IpcMode": "ipc", "MemoryReservation": "mem_reservation", "MemorySwappiness": "mem_swappiness",
+    "IpcMode": "ipc", "MemorySwappiness": "mem_swappiness",
     "MaskedPaths": "privileged", "OpenStdin": "tty", "ReadonlyPaths": "privileged",
     "RestartPolicy": "restart",
 }  # fmt: skip

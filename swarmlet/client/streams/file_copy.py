@@ -27,7 +27,7 @@ from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, Goal, WorkloadView
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.system import portable
-from swarmlet.workloads.file_copy import as_text
+from swarmlet.workloads.file_copy import as_text, missing_folder
 
 #: Bytes of a replica's errors that are kept.
 _MOST_WORDS = 64 * 1024
@@ -86,7 +86,8 @@ class Remote:
                 self._buffer += next(self._output, b"\n")
             first, _, self._buffer = self._buffer.partition(b"\n")
             if not first and self.faults:
-                raise self.refused(self.faults[0])
+                folder = missing_folder(self.faults[0])
+                raise self.refused(self.faults[0]) if folder is None else self.lacks_folder(folder)
         except SwarmletError:
             self.far.close()
             raise
@@ -125,16 +126,21 @@ class Remote:
             hint = "mend that on this machine if you need it, and run the same command again"
         elif self._is_kept:
             hint = f"stratoswarm logs {self.name}"
-        elif why.startswith("there is no folder "):
-            folder = why.removeprefix("there is no folder ")
-            why += f" in {self.name}"
-            hint = f"stratoswarm exec {self.name} -- mkdir -p -- {shlex.quote(folder)}"
         elif self._into and re.search("(?i)permission denied|read-only", why):
             place = f"{self.name}:{'/tmp' if self.path == '.' else ''}"  # noqa: S108 - inside the replica
             hint = f"choose a place that it may write, such as a volume, or  stratoswarm cp FILE {place}"
         else:
             place = posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
             hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"
+        return error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
+
+    def lacks_folder(self, folder: str) -> SwarmletError:
+        """Return the error of a copy into a folder that the replica does not have."""
+        why = f"there is no folder {folder}"
+        if self._is_kept:
+            return self.refused(why)
+        why += f" in {self.name}"
+        hint = f"stratoswarm exec {self.name} -- mkdir -p -- {shlex.quote(folder)}"
         return error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
 
     def refuse_incomplete(self, left_out: Sequence[str]) -> None:
@@ -287,7 +293,7 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
         raise usage_error(detail, "name a folder that is there")
     name = _own_name(remote.path)
     if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):
-        raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
+        raise remote.lacks_folder(remote.path.rstrip("/"))
     return [(sources[0], name)]
 
 

@@ -28,10 +28,10 @@ from swarmlet.coordinator.kube.writes.staging import Staging, is_committed
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import invalid_request, usage_error
-from swarmlet.manifests.kubernetes.claims import APART
 from swarmlet.manifests.kubernetes.convert import Converted, Options
 from swarmlet.manifests.kubernetes.deployed import renewed_by_deploy
 from swarmlet.manifests.kubernetes.names import Key, app_of, key_of, workload_name
+from swarmlet.manifests.kubernetes.object_reader import Topic
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
 from swarmlet.manifests.kubernetes.tables import KINDS
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
@@ -184,8 +184,9 @@ class _Deployment:
             record = after[key]
             if key in changed and not result.is_ready:
                 detail = f"{key}: {(*result.refusals, *result.waits)[0]}"
+                is_unshared = any(first.topic is Topic.UNSHARED_CLAIM for first in result.refusals[:1])
                 # After SWL-608 the command deploys the workloads without their objects.
-                raise (usage_error if APART in detail else invalid_request)(
+                raise (usage_error if is_unshared else invalid_request)(
                     detail, "change that and deploy again"
                 )
             if key.kind not in WORKLOAD_KINDS:

@@ -2,18 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.object_reader import Part, Topic
 from swarmlet.manifests.kubernetes.objects import Pod
-
-#: The warning that each change of a StatefulSet repeats, since each is meant for some of its pods alone.
-NO_PARTITION: Final = (
-    "is left out: a change replaces all pods, from 0 upwards; try it in a second StatefulSet"
-)
-#: The beginning of the warning that each change of a pod repeats, since each costs requests.
-OLD_POD_FIRST: Final = "an update ends each old pod before its new one starts"
 
 
 def warn_of_differences(pod: Pod) -> None:
@@ -38,7 +29,10 @@ def _of_order(pod: Pod) -> None:
     spec = pod.controller
     rolling = (spec.at("strategy") or spec.at("updateStrategy")).at("rollingUpdate")
     if rolling.at("partition").quiet().whole():
-        rolling.at("partition").warn(NO_PARTITION)
+        rolling.at("partition").warn(
+            "is left out: a change replaces all pods, from 0 upwards; try it in a second StatefulSet",
+            Topic.NO_PARTITION,
+        )
     if rolling.at("maxSurge").text() in {"0", "0%"} and pod.key.kind == "Deployment":
         rolling.at("maxSurge").warn(
             "is left out: a new pod may start before the old one ends; Recreate prevents that"

@@ -12,7 +12,7 @@ from swarmlet.manifests.kubernetes.ingress_annotations import SERVERS_SCHEME, UP
 from swarmlet.manifests.kubernetes.ingresses import INGRESS, Route, ingress_in
 from swarmlet.manifests.kubernetes.names import Key, secret_name
 from swarmlet.manifests.kubernetes.namespaces import NO_PODS, Namespace
-from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.object_reader import Part, Topic
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
 from swarmlet.model.network_spec import MOST_DOMAINS, Upstream
@@ -139,22 +139,23 @@ def _check_route(route: Route, namespace: Namespace) -> None:
         return
     for rival in (other for other in others[:1] if other.ingress != route.ingress and not other.is_default):
         route.backend.warn(f"it gets the requests for {address} in place of {rival.ingress}")
-    if reason := _why_nowhere(route, namespace):
-        route.backend.warn(f"{address} is not served: {reason}")
+    reason, topic = _why_nowhere(route, namespace)
+    if reason:
+        route.backend.warn(f"{address} is not served: {reason}", topic)
 
 
-def _why_nowhere(route: Route, namespace: Namespace) -> str:
+def _why_nowhere(route: Route, namespace: Namespace) -> tuple[str, Topic]:
     """Return why a route leads to no pod; empty if it leads to one."""
     if needs_certificate(route.host) and not _certificate(namespace, route.host):
-        return "a wildcard needs a certificate; create the Secret that  tls  names"
+        return "a wildcard needs a certificate; create the Secret that  tls  names", Topic.OTHER
     service = next((service for service in namespace.services if service.key.name == route.service), None)
     if service is None:
-        return f"there is no Service {route.service[:63]} so far"
+        return f"there is no Service {route.service[:63]} so far", Topic.OTHER
     if service.type == "ExternalName" or not service.spec.at("selector"):
-        return f"a domain leads to pods only, and {service.key} selects none"
+        return f"a domain leads to pods only, and {service.key} selects none", Topic.OTHER
     if (port := _port_of(route, service)) is None:
-        return f"{service.key} has no such port of TCP; name one of its  ports"
+        return f"{service.key} has no such port of TCP; name one of its  ports", Topic.OTHER
     reasons = [_why_unreached(port, pod) for pod in namespace.selected(service)]
     if not reasons:
-        return f"{service.key} is there, but {NO_PODS}"
-    return reasons[0] if all(reasons) else ""
+        return f"{service.key} is there, but {NO_PODS}", Topic.NO_PODS_YET
+    return reasons[0] if all(reasons) else "", Topic.OTHER

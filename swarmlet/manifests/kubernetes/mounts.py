@@ -62,7 +62,7 @@ def set_mounts(draft: Draft) -> None:
     volumes = {volume.at("name").text(): volume for volume in draft.pod.spec.at("volumes").items()}
     templates = draft.pod.controller.at("volumeClaimTemplates").items()
     if templates and (why := draft.sources.namespace.claims.why_no_template(draft.pod)):
-        draft.pod.controller.at("volumeClaimTemplates").refuse(why)
+        draft.pod.controller.at("volumeClaimTemplates").refuse_unshared(why)
     claims = {template.at("metadata", "name").text(): template for template in templates}
     for entry in draft.container.at("volumeMounts").items():
         name = entry.check(tables.MOUNT).at("name").required().text()
@@ -174,7 +174,7 @@ def _volume(mount: _Mount, name: str, size_mb: int, sub_paths: set[str]) -> str:
 
 def _refuse_nested(mount: _Mount, sub_paths: set[str]) -> None:
     if any(other != mount.sub_path and (not other or is_in(mount.sub_path, other)) for other in sub_paths):
-        mount.entry.at("subPath").refuse(
+        mount.entry.at("subPath").refuse_unshared(
             f"each subPath is {APART}, and another mount has the folder above it: mount the same folder in"
             " both"
         )
@@ -205,12 +205,12 @@ def _claim(mount: _Mount) -> None:
         )
     claims = sources.namespace.claims
     if why := claims.why_of_replica(name.text()):
-        name.refuse(why)
+        name.refuse_unshared(why)
         return
     claim = sources.find("PersistentVolumeClaim", name)
     if claim is not None:
         if why := claims.why_apart(pod.key, name.text(), mount.sub_path):
-            mount.entry.refuse(why)
+            mount.entry.refuse_unshared(why)
         sub_paths = set(claims.users[name.text()])
         sources.claims.add(_volume(mount, name.text(), _size_mb(claim), sub_paths))
 

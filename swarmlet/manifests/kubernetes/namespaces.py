@@ -19,7 +19,7 @@ from swarmlet.manifests.kubernetes.claims import Claims
 from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.ingresses import INGRESS, Routing, ingress_in
 from swarmlet.manifests.kubernetes.names import Key, Manifest, is_usable_ip
-from swarmlet.manifests.kubernetes.object_reader import Effect, Part, part_of
+from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Topic, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.service_faults import near_miss, why_undeclared
 from swarmlet.manifests.kubernetes.services import Place, Service, protocol_of, target_of
@@ -204,6 +204,12 @@ class Namespace:
             return ""
         return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
 
+    def topic_of(self, service: Service) -> Topic:
+        """Return the topic of a warning that a Service leads nowhere."""
+        return (
+            Topic.NO_PODS_YET if service.spec.at("selector") and not self.selected(service) else Topic.OTHER
+        )
+
     def holder_of(self, service: Service, port: Part) -> str:
         """Return who else has the port that a LoadBalancer asks for; empty if it gets the port."""
         place = service.place_of(port)
@@ -246,7 +252,8 @@ class Namespace:
         if reason and (service.type == "ClusterIP" or not pods):
             hint = "" if pods else near_miss(service, {pod.key: pod.labels for pod in self.pods})
             reason += f"; {hint}" if hint else ""
-            service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}")
+            topic = Topic.OTHER if hint else self.topic_of(service)
+            service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}", topic)
         if service.type != "ClusterIP" and pods[1:]:
             service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
         if service.ports[MOST_SERVICE_PORTS:]:

@@ -37,6 +37,16 @@ def suggestion(word: str, known: Iterable[str], likeness: float = 0.75) -> str:
     return f"did you mean {by_lower[near[0]]}?" if near else ""
 
 
+class Topic(enum.Enum):
+    """What a remark is about, where code treats it differently."""
+
+    OTHER = enum.auto()
+    NO_PODS_YET = enum.auto()  # kubectl may send the pods of a Service after it
+    NO_PARTITION = enum.auto()  # repeated at each change, since each is meant for only some pods
+    OLD_POD_FIRST = enum.auto()  # repeated at each change of a pod, since each costs requests
+    UNSHARED_CLAIM = enum.auto()  # two mounts of one claim would not see the same files
+
+
 class Remark(NamedTuple):
     """A sentence about the value at a path; ``without`` is the word that leaves a refused one out."""
 
@@ -45,6 +55,7 @@ class Remark(NamedTuple):
     without: str = ""
     has_data: bool = False
     is_typo: bool = False
+    topic: Topic = Topic.OTHER
 
     @property
     def offered(self) -> str:
@@ -64,9 +75,14 @@ class Wait(NamedTuple):
     secret: str = ""
 
     @property
+    def needed(self) -> str:
+        """What would end the wait."""
+        return self.missing + (f", or for the secret {self.secret}" if self.secret else "")
+
+    @property
     def text(self) -> str:
         """The sentence about the value."""
-        return f"waits for {self.missing}" + (f", or for the secret {self.secret}" if self.secret else "")
+        return f"waits for {self.needed}"
 
     def __str__(self) -> str:
         """Return the path and the sentence."""
@@ -210,9 +226,13 @@ class Part(NamedTuple):
         """Refuse the value; with ``has_data`` or ``is_typo`` nobody is advised to leave it out."""
         self.remarks.refusals.append(Remark(self.path, text, without, has_data, is_typo))
 
-    def warn(self, text: str) -> None:
+    def refuse_unshared(self, text: str) -> None:
+        """Refuse a mount that would not see what other mounts of its claim write."""
+        self.remarks.refusals.append(Remark(self.path, text, topic=Topic.UNSHARED_CLAIM))
+
+    def warn(self, text: str, topic: Topic = Topic.OTHER) -> None:
         """Warn of the value."""
-        self.remarks.warnings.append(Remark(self.path, text))
+        self.remarks.warnings.append(Remark(self.path, text, topic=topic))
 
     def wait(self, missing: str, secret: str = "") -> None:
         """Note that the value names another object, which is missing."""

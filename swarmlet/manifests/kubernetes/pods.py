@@ -10,10 +10,9 @@ import msgspec
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.containers import set_container, set_dropped_capabilities
-from swarmlet.manifests.kubernetes.differences import OLD_POD_FIRST
 from swarmlet.manifests.kubernetes.drafts import Draft, Sources
 from swarmlet.manifests.kubernetes.ingress_domains import set_domains
-from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.manifests.kubernetes.object_reader import Part, Topic
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import protocol_of, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
@@ -138,11 +137,17 @@ def _set_order(main: Draft, drafts: list[Draft]) -> None:
     if not (drafts[1:] or (present and present.update.order is Order.START_FIRST)):
         is_chosen = bool(strategy.at("rollingUpdate", "maxUnavailable"))
         if main.sources.namespace.has_addresses and not (is_chosen or _stops_first(main)):
-            strategy.warn(f"{OLD_POD_FIRST}, since it runs together:  maxUnavailable: 0  changes that")
+            _warn_of_old_pod_first(strategy, "it runs together:  maxUnavailable: 0  changes that")
     elif reason := _why_one_copy(drafts, present):
-        strategy.warn(f"{OLD_POD_FIRST}, since {reason}")
+        _warn_of_old_pod_first(strategy, reason)
     else:
         main.put("update.order", "start-first", strategy)
+
+
+def _warn_of_old_pod_first(strategy: Part, reason: str) -> None:
+    strategy.warn(
+        f"an update ends each old pod before its new one starts, since {reason}", Topic.OLD_POD_FIRST
+    )
 
 
 def _why_one_copy(drafts: list[Draft], present: WorkloadSpec | None) -> str:

@@ -208,7 +208,9 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
         draft.sources.uses.add(service.key)
         if reason := namespace.why_not_found(service):
             if service.type not in {"ClusterIP", "ExternalName"} and not service.selects(pod):
-                origin.warn(f"the name {service.key.name} is not found: {reason}")
+                origin.warn(
+                    f"the name {service.key.name} is not found: {reason}", namespace.topic_of(service)
+                )
         elif namespace.has_engine_name(service, pod):
             pods = namespace.selected(service)
             text = service.redirected(text, pods[0]) if any(map(namespace.is_together, pods)) else text

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -55,7 +56,9 @@ services:
     deploy = ("deploy", str(tmp_path / "compose.yaml"), "--detach")
     assert not home.stratoswarm(*deploy).stderr
     says(home, "kitchen", "read soup\nread: No such file or directory\nwrite: done\n")
-    assert "notes" in home.stratoswarm_ok("volume", "ls")
+    (volume,) = json.loads(home.stratoswarm_ok("volume", "ls", "-o", "json"))["items"]
+    assert "notes" in home.stratoswarm_ok("volume", "ls", "--app", volume["app"])
+    assert "notes" not in home.stratoswarm_ok("volume", "ls", "--app", "other")
     (tmp_path / "menu.txt").write_text("cake")
     assert "files" in home.stratoswarm_ok(*deploy)
     says(home, "kitchen", "read cake\nread x\nwrite: done\n")

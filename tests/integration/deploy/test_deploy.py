@@ -52,6 +52,8 @@ def test_a_dry_run_of_run_says_what_the_real_one_does_and_changes_nothing(cluste
     assert (would["change"], would["nodes"]) == ("create", {"n1": 1, "n2": 1})
     done = cluster.stratoswarm("run", "--dry-run", "--constraint", "zone==x", "--python", str(script))
     assert (done.returncode, " on n" in done.stdout) == (6, False), done.stderr
+    assert done.stderr.startswith("error SWL-528")
+    assert done.stderr.endswith(" n1 zone=x\n")
     assert cluster.view("ps", "--all")["items"] == []
     assert not any(path.is_file() for path in (cluster.cluster_dir / "content").rglob("*"))
 

@@ -186,6 +186,6 @@ def _upload_archive(open_remote: Callable[[], Remote], render: Renderer) -> Exit
     remote, left_out = open_remote(), list[str]()
     with remote.far:
         if not remote.is_folder:
-            raise remote.refused(f"there is no folder {remote.path.rstrip('/')}")
+            raise remote.lacks_folder(remote.path.rstrip("/"))
         remote.unpack(copy_in.repacked(archive, left_out))
     return _report(remote, left_out, render)

@@ -165,6 +165,8 @@ async def planned(
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
     diffs = tuple(with_dependents(cluster, request.app, diffs))
+    for created in (diff for diff in diffs if diff.change is Change.CREATE):
+        refuse_hidden_name(context, created.spec.name)
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)

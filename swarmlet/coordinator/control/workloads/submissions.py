@@ -70,7 +70,7 @@ def refuse_hidden_name(context: Context, name: str) -> None:
     )
     if any(not is_over(cluster.whole, row) for row in hidden):
         raise error(
-            Code.NAME_TAKEN, name=name, instead="choose another --name: all users share one set of names"
+            Code.NAME_TAKEN, name=name, instead="choose another name: all users share one set of names"
         )
 
 

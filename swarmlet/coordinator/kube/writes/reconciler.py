@@ -37,11 +37,9 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
 from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
-from swarmlet.manifests.kubernetes.differences import NO_PARTITION, OLD_POD_FIRST
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
-from swarmlet.manifests.kubernetes.namespaces import NO_PODS
-from swarmlet.manifests.kubernetes.object_reader import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark, Topic
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
@@ -166,10 +164,12 @@ class Reconciler:
         if before is not None and result.warnings:
             unchanged = self._options._replace(renewed=(), edited=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
-            known = tuple(remark for remark in known if not (is_changed and remark.text == NO_PARTITION))
+            known = tuple(
+                remark for remark in known if not (is_changed and remark.topic is Topic.NO_PARTITION)
+            )
             if key in self._options.edited:
-                known = tuple(remark for remark in known if not remark.text.startswith(OLD_POD_FIRST))
-        news = (item for item in result.warnings if item not in known and not item.text.endswith(NO_PODS))
+                known = tuple(remark for remark in known if remark.topic is not Topic.OLD_POD_FIRST)
+        news = (item for item in result.warnings if item not in known and item.topic is not Topic.NO_PODS_YET)
         staging.warnings += map(str, (*result.waits, *news))
         if key in self._options.edited and key.kind in WORKLOAD_KINDS:
             staging.warnings += await asyncio.to_thread(self._news_of_services)
@@ -188,7 +188,7 @@ class Reconciler:
             f"{key}: {remark}"
             for key in keys
             for remark in after[key].warnings
-            if remark not in before[key].warnings and not remark.text.endswith(NO_PODS)
+            if remark not in before[key].warnings and remark.topic is not Topic.NO_PODS_YET
         ]
 
     async def remove(self) -> None:

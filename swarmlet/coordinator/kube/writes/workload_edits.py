@@ -161,7 +161,7 @@ class WorkloadEdit:
 
 
 def _missing(wait: Wait) -> Remark:
-    return Remark(wait.path, f"{wait.text.replace('waits for', 'needs', 1)}: create that first")
+    return Remark(wait.path, f"needs {wait.needed}: create that first")
 
 
 def _edited(live: SubmitRequest, before: SubmitRequest, after: SubmitRequest) -> SubmitRequest:

@@ -347,6 +347,17 @@ async def test_a_deployment_ends_nothing_of_others_and_takes_no_name_of_theirs(t
         assert "SWL-505" in (await one.say("POST", "/v1/workloads", other["workloads"][0]))[1]
 
 
+async def test_a_refusal_names_what_was_tried_and_no_step_that_the_user_cannot_take(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        assert "as  build:  in a Compose file does" in (await one.say("GET", "/v1/images"))[1]
+        assert "listing volumes is for people" in (await one.say("GET", "/v1/volumes"))[1]
+        hidden = WORK | {"name": f"{WORD}-db"}
+        for path, body in (("/v1/workloads", hidden), ("/v1/deployments", {"workloads": [hidden]})):
+            text = (await one.say("POST", path, body))[1]
+            assert "choose another name" in text
+            assert "stratoswarm stop" not in text
+
+
 async def test_nobody_goes_back_to_a_version_that_ran_everywhere(tmp_path) -> None:
     async with lab(tmp_path) as one:
         admin = await one.far.token("root2", Granted.ADMIN)
