@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
@@ -74,7 +75,14 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return update_status
     if item.spec.mode is Mode.CRON and item.state in {WorkloadState.SCHEDULED, WorkloadState.RUNNING}:
         return ChangeStatus(f"is {item.state}{_because(item.reason)}", End.THROUGH)
-    return _tasks(item) if ends_by_itself(item.spec) else _replicas(expected, item)
+    return _tasks(item) if ends_by_itself(item.spec) else _down(item) or _replicas(expected, item)
+
+
+def _down(item: WorkloadView) -> ChangeStatus | None:
+    """Return the status of a service that the last report of a lost node alone shows as running."""
+    if not item.down or item.state is not WorkloadState.RUNNING:
+        return None
+    return ChangeStatus(f"is down{_because(item.reason)}", End.HOMELESS, _PATIENCE_S[Obstacle.AWAY])
 
 
 class Neighbours(NamedTuple):
@@ -129,7 +137,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     if status.end is End.THROUGH:
         return None
     if status.end is End.HOMELESS:
-        return wait.no_node_fits(item)
+        return wait.no_node_fits(replace(item, remedy=_for_down_node(item)) if item.down else item)
     if status.end in {End.PAUSED, End.WAITS}:
         return _standstill(expected, item, status.end)
     if status.end is End.OVERTAKEN:
@@ -158,12 +166,15 @@ def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletE
     if end is End.PAUSED or item.update is None:
         return error(Code.UPDATE_PAUSED, **fields)
     serves = f"{item.running} of {item.wanted} replicas run"
-    remedy = item.remedy
-    away = (one.node for one in item.assignments if one.node_state is NodeState.DOWN)
-    if item.update.obstacle is Obstacle.AWAY and (node := next(away, "")):
-        remedy = start_or_remove(node)
+    remedy = (_for_down_node(item) if item.update.obstacle is Obstacle.AWAY else "") or item.remedy
     first = f"{remedy};  or  " if remedy else ""
     return error(Code.UPDATE_WAITS, **fields, reason=item.update.why, serves=serves, first=first)
+
+
+def _for_down_node(item: WorkloadView) -> str:
+    """Return the advice for the first node with a replica that is down, if there is one."""
+    nodes = (one.node for one in item.assignments if one.node_state is NodeState.DOWN)
+    return next(map(start_or_remove, nodes), "")
 
 
 def why_waiting(update: UpdateView) -> str:
@@ -228,9 +239,8 @@ def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> Chan
     if update.phase is not Phase.SETTLED:
         crashing = _crashing(item, told_new=False)
         if crashing:
-            return ChangeStatus(
-                f"{why}; version {update.version} does not run either: {crashing}", End.FAILED
-            )
+            said = f"{update.reason if failed else why}; version {update.version} exits too: {crashing}"
+            return ChangeStatus(said, End.FAILED)
         if update.obstacle not in _PATIENCE_S:
             return ChangeStatus(f"{why}; version {update.version} comes back")
         if update.obstacle is not Obstacle.AWAY:
@@ -250,7 +260,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         only_tells = item.spec.health and item.spec.health.readiness.only_tells
         if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
             revert = f"stratoswarm update revert {item.name}  ends it now"
-            waits += f"; it may be migrating data and has until its deadline;  {revert}"
+            slow = "migrating data" if item.spec.volumes or item.spec.together else "starting slowly"
+            waits += f"; it may be {slow} and has until its deadline;  {revert}"
         return ChangeStatus(f"{runs}{watched}{waits}")
     if update.obstacle is Obstacle.IMAGE:
         return ChangeStatus(f"{runs}: {update.why}")

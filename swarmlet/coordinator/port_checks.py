@@ -1,7 +1,9 @@
 """Finds out whether replicas listen on the ports to which published ports, domains and names lead.
 
-A replica of a service is tried until it accepts one connection, and then left alone: programs log or count
-connections that send nothing. It is tried again only after it has refused a visitor. Nothing is stored.
+Each port of a replica is tried until it accepts a connection, and then left alone: programs log or count
+connections that send nothing. It is tried once more before an update is through, and after it has refused a
+visitor. Many files publish ports that nothing uses, so one closed port among open ones counts only if it was
+open before, also in the previous version, or has refused a visitor. Nothing is stored.
 """
 
 from __future__ import annotations
@@ -9,10 +11,11 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 from typing import Final
 
 from swarmlet.coordinator.nodes.port_connections import OpenStream
-from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import is_live, is_well
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -32,10 +35,24 @@ _SHORTEST_S, _LONGEST_S, _LONGEST_METERED_S = 0.2, 10.0, 600.0
 _CLOSES_S: Final = 0.25
 #: The most tries at a time, and the most ports of one replica.
 _AT_ONCE, _MOST_PORTS = 32, 8
+#: Seconds for which a closed port that nobody misses is tried.
+_UNUSED_S: Final = 120.0
+#: The part of ``healthy_for`` after which the open ports of a new version are tried again.
+_AGAIN_AT: Final = 0.75
+
+
+@dataclass
+class _Ports:
+    """What is known of the ports of one replica; ``None`` is the only port of a process."""
+
+    #: Those that it or the previous version has had open.
+    needed: set[int | None]
+    open: set[int | None] = field(default_factory=set)
+    visited: set[int | None] = field(default_factory=set)
 
 
 class PortChecks:
-    """Keeps ``cluster.listening`` up to date.
+    """Keeps ``cluster.listening`` and ``cluster.closed_ports`` up to date.
 
     Args:
         cluster: The cluster state.
@@ -57,6 +74,9 @@ class PortChecks:
         self._open_stream, self._is_metered, self._on_listening = open_stream, is_metered, on_listening
         self._due = asyncio.Queue[str]()
         self._followed: set[str] = set()
+        self._ports: dict[str, _Ports] = {}
+        #: The open ports of the replica of each workload that was last seen to listen.
+        self._usual: dict[str, set[int | None]] = {}
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._follow(cluster.assignments)
 
@@ -72,23 +92,38 @@ class PortChecks:
         for workload_id in result.workloads:
             if (row := self._cluster.workloads.get(workload_id)) and _has_port(row.spec):
                 self._follow(one.assignment_id for one in self._cluster.latest(workload_id).values())
+            if row is None or row.stopping:
+                self._usual.pop(workload_id, None)
 
-    def refused(self, assignment_id: str) -> None:
-        """Try a replica again that has refused a visitor."""
-        if assignment_id not in self._followed:
-            self._followed.add(assignment_id)
-            self._due.put_nowait(assignment_id)
+    def refused(self, assignment_id: str, port: int | None) -> None:
+        """Try a port of a replica again that has refused a visitor."""
+        if known := self._ports.get(assignment_id):
+            known.open -= {port, None}
+            known.visited.add(port)
+            self._make_due(assignment_id)
+
+    def _make_due(self, key: str) -> None:
+        if key not in self._followed:
+            self._followed.add(key)
+            self._due.put_nowait(key)
 
     def _follow(self, assignment_ids: Iterable[str]) -> None:
         cluster = self._cluster
         for key in assignment_ids:
             record = cluster.assignments.get(key)
             if record is None or record.state is not AssignmentState.RUNNING:
-                if key in cluster.listening and not (record and is_live(record)):
-                    del cluster.listening[key]
-            elif key not in cluster.listening and self._is_server(record):
-                cluster.listening[key] = None
-                self.refused(key)
+                if key in self._ports and not (record and is_live(record)):
+                    del self._ports[key]
+                    cluster.listening.pop(key, None)
+                    cluster.closed_ports.pop(key, None)
+            elif key not in self._ports and self._is_server(record):
+                self._ports[key] = _Ports(self._needed_by(record))
+                cluster.listening.setdefault(key, None)
+                self._make_due(key)
+
+    def _needed_by(self, record: AssignmentRecord) -> set[int | None]:
+        """Return the ports that a new version has to open because the one before it had them open."""
+        return {*self._usual.get(record.workload_id, ())} if self._is_judged(record) else set()
 
     def _is_server(self, record: AssignmentRecord) -> bool:
         """Return whether a replica should listen for as long as it runs. A task may take one connection."""
@@ -97,48 +132,88 @@ class PortChecks:
             return False
         if spec.domains or served_ports(spec):
             return True
-        # Many files name a port that nothing uses, so it counts only if an earlier version listened.
-        return bool(spec.port) and self._cluster.workloads[record.workload_id].rollout.port_check
+        # In Compose and Kubernetes files ``port`` may be one of UDP, or one that nothing uses.
+        is_promised = not (spec.together or spec.pod)
+        return bool(spec.port) and (
+            is_promised or self._cluster.workloads[record.workload_id].rollout.port_check
+        )
 
     def _spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
         return self._cluster.version(record.workload_id, record.version).spec
 
     async def _until_listening(self, key: str) -> None:
         cluster, clock = self._cluster, asyncio.get_running_loop().time
-        began = clock()
+        began, is_confirmed = clock(), False
         while (record := cluster.assignments.get(key)) and is_live(record) and not record.stop:
-            listens = await self._listens(record)
-            if listens is not None and (now := cluster.assignments.get(key)) and is_live(now):
-                cluster.listening[key] = listens
-            if listens:
-                self._on_listening(record.workload_id)
-                await asyncio.sleep(_LONGEST_S)  # visitors of a second, closed port cause no flood
+            if (known := self._ports.get(key)) is None:
                 break
-            longest_s = _LONGEST_METERED_S if self._is_metered(record.node_uid) else _LONGEST_S
-            await asyncio.sleep(min(max((clock() - began) / 10, _SHORTEST_S), longest_s))
+            closed = await self._closed(record, known)
+            if closed is not None and key in self._ports:
+                self._note(record, known, closed)
+            is_settled = closed is not None and cluster.listening.get(key) and not self._lacks(key)
+            if is_settled and not is_confirmed and self._is_judged(record):
+                await asyncio.sleep(_AGAIN_AT * self._spec_of(record).update.healthy_for_s)
+                known.open.clear()
+                is_confirmed = True
+            elif is_settled and (not closed or clock() - began > _UNUSED_S):
+                open_before = len(known.open)
+                await asyncio.sleep(_LONGEST_S)  # visitors of a port that comes and goes cause no flood
+                if len(known.open) == open_before:
+                    break
+            else:
+                longest_s = _LONGEST_METERED_S if self._is_metered(record.node_uid) else _LONGEST_S
+                await asyncio.sleep(min(max((clock() - began) / 10, _SHORTEST_S), longest_s))
         self._followed.discard(key)
 
-    async def _listens(self, record: AssignmentRecord) -> bool | None:
-        """Return whether a replica listens on any of its ports; ``None`` if that cannot be tried now."""
+    def _is_judged(self, record: AssignmentRecord) -> bool:
+        row = self._cluster.workloads.get(record.workload_id)
+        return bool(
+            row and row.rollout.port_check and row.rollout.active and record.version == row.rollout.newest
+        )
+
+    def _lacks(self, key: str) -> bool:
+        return key in self._cluster.closed_ports and bool(self._cluster.closed_ports[key].missed)
+
+    def _note(self, record: AssignmentRecord, known: _Ports, closed: set[int | None]) -> None:
+        """Publish the result of a try."""
+        cluster, key = self._cluster, record.assignment_id
+        known.needed |= known.open
+        listens = not closed or (bool(known.open) and closed.isdisjoint(known.needed))
+        if known.open and (numbers := {port for port in closed if port}):
+            missed = numbers & (known.needed | known.visited)
+            cluster.closed_ports[key] = ClosedPorts(tuple(sorted(numbers)), tuple(sorted(missed)))
+        else:
+            cluster.closed_ports.pop(key, None)
+        has_begun = listens and not cluster.listening.get(key)
+        cluster.listening[key] = listens
+        if listens:
+            self._usual[record.workload_id] = {*known.open}
+        if has_begun:
+            self._on_listening(record.workload_id)
+
+    async def _closed(self, record: AssignmentRecord, known: _Ports) -> set[int | None] | None:
+        """Try the ports that are not known to be open; return the closed ones, or ``None`` if it cannot."""
         spec, features = self._spec_of(record), self._cluster.features.get(record.node_uid)
         if features is None or not is_well(record, spec, self._cluster.nodes.get(record.node_uid)):
             return None
         ports = served_ports(spec)
         if not ports or STREAMS not in features:
-            return self._is_reported(record) if NETWORK in features else True
+            listens = self._is_reported(record) if NETWORK in features else True
+            return None if listens is None else set() if listens else {None}
         is_proxied = spec.kind.needs_engine and MAPS_ROOT in features  # else the program itself has accepted
-        for port in ports[:_MOST_PORTS]:
+        for port in [port for port in ports[:_MOST_PORTS] if port not in known.open]:
             try:
                 async with (
                     self._turns,
                     self._open_stream(record.node_uid, PortTarget(record.assignment_id, port)) as stream,
                 ):
                     if not (is_proxied and await _closes_at_once(stream)):
-                        return True
+                        known.open.add(port)
             except (SwarmletError, OSError) as failure:
                 if not isinstance(failure, SwarmletError) or failure.code != Code.PORT_CLOSED:
                     return None
-        return len(ports) > _MOST_PORTS
+        is_unknown = len(ports) > _MOST_PORTS and not known.open  # one of the others may be open
+        return set() if is_unknown else {*ports[:_MOST_PORTS]} - known.open
 
     def _is_reported(self, record: AssignmentRecord) -> bool | None:
         """Return whether a replica has any port, for a name or a domain without one, where its node looks."""

@@ -560,7 +560,12 @@ class Coordinator:
         return names | local_names(self._cluster, directory.proxies, directory.sites)
 
     async def _all_notes(self) -> list[Note]:
-        return [*await self._own_notes(), *lost_volume_notes(self._cluster)]
+        notes = [*await self._own_notes(), *lost_volume_notes(self._cluster)]
+        if any(row.spec.pod and not row.stopping for row in self._cluster.workloads.values()):
+            from swarmlet.coordinator.kube import empty_services  # noqa: PLC0415 - most clusters have no pods
+
+            notes += await empty_services.notes(self._services())
+        return notes
 
     async def _own_notes(self) -> list[Note]:
         """Return the notes of the start, of the parts, and of ephemeral nodes."""

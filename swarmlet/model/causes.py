@@ -29,7 +29,7 @@ class CauseKind(enum.StrEnum):
     STEP_RUNS = "step-runs"
     WAITING = "waiting"  # for the workload in ``fields["name"]``
     BLOCKED = "blocked"  # the workload in ``fields["name"]`` has failed
-    NOT_LISTENING = "not-listening"  # it runs, and accepts connections on none of its ports
+    NOT_LISTENING = "not-listening"  # it runs, and does not accept connections on its ports
     NO_NAMES = "no-names"  # it runs, and does not find other services by name
 
 

@@ -85,7 +85,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         deployed_ms: The time of the deployment with which the newest version goes back if a part of it fails;
             0 for a version that stands alone.
         image_check: Whether new copies have to pass the health check of their image.
-        port_check: Whether new copies have to listen on one of their ports.
+        port_check: Whether new copies have to listen on their ports.
         cause: The cause of the failure in ``reason``.
     """
 

@@ -425,7 +425,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     replicas that end once a copy on another node is healthy; ``stuck`` says why the last move failed.
     ``down`` is true while all replicas are on nodes that are down; ``state`` then is what they reported last.
     ``condition`` is ``restarting``, ``unhealthy``, ``unreachable`` or ``failing`` while that is so.
-    ``listens`` says whether a replica accepts connections on a published port; ``None`` if nobody has tried.
+    ``listens`` says whether a replica accepts connections on its published ports; ``None`` if that is not
+    known, or if only ports that nobody has missed are closed.
     """
 
     workload_id: str

@@ -1,7 +1,7 @@
 """Takes the values of secrets and variables out of what a program has printed. Pure.
 
-A program may print a value whole, cut off, encoded, or only the password of a URL. So a text loses each
-longer piece that it has in common with a value, and each whole short value or password.
+A program may print a value whole, cut off, encoded, in capitals, or only the password of a URL. So a text
+loses each longer piece that it has in common with a value, and each whole short value or password.
 """
 
 from __future__ import annotations
@@ -35,20 +35,25 @@ def redacted(text: str, secrets: Collection[str], variables: Collection[str]) ->
         one for one in variables if len(one) >= _SHORTEST_VARIABLE
     }
     passwords = {password for value in values for password in _passwords_in(value)}
-    forms = {form for value in values | passwords if value for form in _forms_of(value)}
-    everything, is_hidden = "\0".join(forms), [False] * len(text)
+    forms = {_lower(form) for value in values | passwords if value for form in _forms_of(value)}
+    everything, lower, is_hidden = "\0".join(forms), _lower(text), [False] * len(text)
     spans = [
-        (at, at + _PIECE) for at in range(len(text) - _PIECE + 1) if text[at : at + _PIECE] in everything
+        (at, at + _PIECE) for at in range(len(text) - _PIECE + 1) if lower[at : at + _PIECE] in everything
     ]
-    for form in (form for form in forms if len(form) < _PIECE and form in text):
-        spans += (found.span() for found in re.finditer(rf"(?<![^\W_]){re.escape(form)}(?![^\W_])", text))
+    for form in (form for form in forms if len(form) < _PIECE and form in lower):
+        spans += (found.span() for found in re.finditer(rf"(?<![^\W_]){re.escape(form)}(?![^\W_])", lower))
     spans += (found.span(1) for found in _PASSWORDS.finditer(text) if found[1])
-    if len(text) >= _SHORTEST_VARIABLE and text in everything:
+    if len(text) >= _SHORTEST_VARIABLE and lower in everything:
         spans.append((0, len(text)))
     for start, end in spans:
         is_hidden[start:end] = [True] * (end - start)
     runs = groupby(zip(is_hidden, text, strict=True), key=lambda pair: pair[0])
     return "".join(HIDDEN if hidden else "".join(letter for _, letter in run) for hidden, run in runs)
+
+
+def _lower(text: str) -> str:
+    """Return a text of the same length in lower case; only this letter would become two."""
+    return text.replace("\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", "i").lower()
 
 
 def _passwords_in(value: str) -> Iterator[str]:

@@ -66,8 +66,8 @@ class PortConnections:
         self._warnings = LimitWarnings(logger)
         #: Why a replica refused the last visitor of a published port, until one is taken.
         self.refusals: dict[int, str] = {}
-        #: Called with the id of an assignment that has refused a visitor.
-        self.on_refused: Callable[[str], None] = lambda _assignment_id: None
+        #: Called with the id of an assignment that has refused a visitor, and its port.
+        self.on_refused: Callable[[str, int | None], None] = lambda _assignment_id, _port: None
 
     async def forward(
         self,
@@ -140,7 +140,7 @@ class PortConnections:
                 await node_stream.take_over(client)
         except SwarmletError as failure:
             if failure.code == Code.PORT_CLOSED and isinstance(backend.target, PortTarget):
-                self.on_refused(backend.target.assignment_id)
+                self.on_refused(backend.target.assignment_id, backend.target.port)
                 self.refusals[port] = printable(str(failure.fields.get("detail", "")), 100)
             extra = {"port": port, "node": backend.node_uid, "why": str(failure)}
             logger.debug("a replica did not take a connection", extra=extra)

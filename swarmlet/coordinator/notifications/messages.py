@@ -39,7 +39,7 @@ class Message(NamedTuple):
 
 def begun(problem: ProblemView, calm_ms: int = 0) -> Message:
     """Return the message about a new problem; with ``calm_ms`` about one that keeps coming back."""
-    work = [f"{one.name} ({one.running} of {one.wanted} run)" for one in problem.workloads]
+    work = [f"{one.name} ({min(one.running, one.wanted)} of {one.wanted} run)" for one in problem.workloads]
     lines = (
         without_output(problem.detail, problem.cause),
         f"Devices: {few([node.name for node in problem.nodes], _NAMED)}" if len(problem.nodes) > 1 else "",

@@ -69,7 +69,9 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
         if barred(demand, facts) is None:
             return Prospect(WaitsFor.ROOM, away or _port_remedy(cluster, workload, demand))
         waits_for = WaitsFor.NODE
-    return Prospect(waits_for, remedy(cluster, demand) if waits_for is WaitsFor.CHANGE else away)
+    if waits_for is WaitsFor.CHANGE:
+        return Prospect(waits_for, remedy(cluster, demand, in_file=bool(workload.spec.app)))
+    return Prospect(waits_for, away)
 
 
 def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand) -> str:
@@ -172,8 +174,23 @@ def _ready_first(cluster: ClusterState) -> list[tuple[NodeFacts, Collection[Grou
     return sorted(cluster.groups.kinds(), key=lambda kind: kind[0].state is not NodeState.READY)
 
 
-def remedy(cluster: ClusterState, demand: Demand) -> str:
-    """Return a step that is enough for one of the nodes, or an empty text."""
+def remedy(cluster: ClusterState, demand: Demand, *, in_file: bool = True) -> str:
+    """Return a step that is enough for one of the nodes, or an empty text; ``run`` has no file to change."""
+    if step := _node_remedy(cluster, demand):
+        return _by_administrator(cluster, step)
+    return (
+        _size_remedy(cluster, demand, in_file=in_file)
+        or _class_remedy(cluster, demand, in_file=in_file)
+        or _machine_remedy(cluster, demand)
+    )
+
+
+def _by_administrator(cluster: ClusterState, step: str) -> str:
+    """Return a step on nodes, which a user who sees only a part of the cluster may not take."""
+    return step if cluster is cluster.whole else f"ask an administrator for this:  {step}"
+
+
+def _node_remedy(cluster: ClusterState, demand: Demand) -> str:
     if not len(cluster.groups):
         return "stratoswarm cluster create-join-token"
     if step := _engine_remedy(cluster, demand):
@@ -184,13 +201,7 @@ def remedy(cluster: ClusterState, demand: Demand) -> str:
                 continue
             for node in _nodes_meeting(cluster, demand, groups):
                 return cure.how.format(name=node.name)
-    return (
-        _device_remedy(cluster, demand)
-        or _label_remedy(cluster, demand)
-        or _size_remedy(cluster, demand)
-        or _class_remedy(cluster, demand)
-        or _machine_remedy(cluster, demand)
-    )
+    return _device_remedy(cluster, demand) or _label_remedy(cluster, demand)
 
 
 def last_resort(cluster: ClusterState, demand: Demand) -> str:
@@ -205,6 +216,8 @@ def last_resort(cluster: ClusterState, demand: Demand) -> str:
         return f"bring {allowed[0].name} back, or change the constraints that ask for it"
     lacks = {"a GPU": demand.resources.gpus, "these devices": demand.devices}
     what = next((name for name, is_wanted in lacks.items() if is_wanted), "what it needs")
+    if cluster is not cluster.whole:
+        return f"ask for less, or ask an administrator for a node that has {what}"
     return f"ask for less, or join a node that has {what}:  stratoswarm cluster create-join-token"
 
 
@@ -278,7 +291,7 @@ def _machine_remedy(cluster: ClusterState, demand: Demand) -> str:
     return advice
 
 
-def _size_remedy(cluster: ClusterState, demand: Demand) -> str:
+def _size_remedy(cluster: ClusterState, demand: Demand, *, in_file: bool) -> str:
     """Return the largest demand that a node can meet, where only the resources are too large."""
     modest = demand._replace(resources=Resources(gpus=min(demand.resources.gpus, 1)))
     capacities = [
@@ -286,29 +299,31 @@ def _size_remedy(cluster: ClusterState, demand: Demand) -> str:
         for facts, groups in cluster.groups.kinds()
         if _would_fit(modest, facts) and next(_nodes_meeting(cluster, demand, groups), None) is not None
     ]
-    return (
-        ""
-        if not capacities
-        else f"ask for at most {_size_options(demand, max(capacities, key=partial(_size, demand)))}"
-    )
+    if not capacities:
+        return ""
+    most = _most(demand, max(capacities, key=partial(_size, demand))).items()
+    if in_file:
+        return f"in the file, ask for at most  {', '.join(f'{name}: {value}' for name, value in most)}"
+    return f"ask for at most {' '.join(f'--{name} {value}' for name, value in most)}"
 
 
 def _size(demand: Demand, capacity: Capacity) -> tuple[float, ...]:
     return min(capacity.gpus, demand.resources.gpus), capacity.memory_mb or 0.0, capacity.cpu or 0.0
 
 
-def _size_options(demand: Demand, capacity: Capacity) -> str:
-    wanted, options = demand.resources, []
+def _most(demand: Demand, capacity: Capacity) -> dict[str, str]:
+    """Return what a node has of the resources of which the demand asks for more."""
+    wanted, most = demand.resources, {}
     if wanted.cpu is not None and wanted.cpu > (capacity.cpu or 0.0):
-        options.append(f"--cpu {capacity.cpu or 0.0:g}")
+        most["cpu"] = f"{capacity.cpu or 0.0:g}"
     if wanted.memory_mb is not None and wanted.memory_mb > (capacity.memory_mb or 0.0):
-        options.append(f"--memory {int(capacity.memory_mb or 0.0)}m")
+        most["memory"] = f"{int(capacity.memory_mb or 0.0)}m"
     if wanted.gpus > capacity.gpus:
-        options.append(f"--gpus {capacity.gpus}")
-    return " ".join(options)
+        most["gpus"] = str(capacity.gpus)
+    return most
 
 
-def _class_remedy(cluster: ClusterState, demand: Demand) -> str:
+def _class_remedy(cluster: ClusterState, demand: Demand, *, in_file: bool) -> str:
     """Return the option with the classes whose nodes would accept the replica."""
     anywhere = demand._replace(node_type=None)
     classes = {
@@ -316,4 +331,5 @@ def _class_remedy(cluster: ClusterState, demand: Demand) -> str:
         for facts, groups in cluster.groups.kinds()
         if _would_fit(anywhere, facts) and next(_nodes_meeting(cluster, demand, groups), None) is not None
     }
-    return f"--node-type {' or '.join(sorted(classes))}" if classes else ""
+    option = "in the file, write  node_type:" if in_file else "--node-type"
+    return f"{option} {' or '.join(sorted(classes))}" if classes else ""

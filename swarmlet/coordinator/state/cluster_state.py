@@ -9,6 +9,7 @@ run a waiting workload. This module makes no decisions, and has no side effects.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -64,6 +65,13 @@ _EXPECTED = frozenset(set(AssignmentState) - {AssignmentState.STOPPED, Assignmen
 _ENDED_MOST = 64
 
 
+class ClosedPorts(NamedTuple):
+    """The closed ports of a replica; the ``missed`` ones were open before, or have refused a visitor."""
+
+    numbers: tuple[int, ...] = ()
+    missed: tuple[int, ...] = ()
+
+
 class ClusterState:
     """Nodes, workloads and assignments, with the indexes that decisions need.
 
@@ -105,6 +113,8 @@ class ClusterState:
         self.ailments: dict[str, tuple[str, ...]] = {}
         #: Whether each replica that should listen does so; ``None`` until it was tried (``port_checks.py``).
         self.listening: dict[str, bool | None] = {}
+        #: The closed ports of the replicas that have others open.
+        self.closed_ports: dict[str, ClosedPorts] = {}
         self._devices: dict[str, tuple[Lent, ...]] = {}
         #: The features of the agent of each node that sent a hello since the start (``model/features.py``).
         #: Only such a node is ready, so every placement has the features.

@@ -91,7 +91,7 @@ class Section(ClusterState):
         self.homes = _WholeHomes(whole.homes)
         # Shared, because they are read only by uids of nodes in the section.
         self.health, self.ailments, self.features = whole.health, whole.ailments, whole.features
-        self.listening = whole.listening
+        self.listening, self.closed_ports = whole.listening, whole.closed_ports
         self._seen_changes = -1
         for node in whole.nodes.values():
             if has_node(self._scope, node):

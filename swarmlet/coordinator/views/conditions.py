@@ -9,10 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.clock import spoken
-from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
-from swarmlet.coordinator.views.schedules import last_failure
+from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -35,19 +35,16 @@ class Condition(enum.StrEnum):
     RESTARTING = "restarting"
     UNHEALTHY = "unhealthy"
     UNREACHABLE = "unreachable"
-    FAILING = "failing"  # the last run of its schedule has failed
+    FAILING = "failing"  # the last run of its schedule has failed, or one is overdue
 
 
 def with_condition(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> WorkloadStatus:
     """Return a status with its condition, and with the reason for that."""
-    if status.state is WorkloadState.SCHEDULED and (failure := last_failure(cluster, row)):
-        if not any(one.runs for one in cluster.latest(row.workload_id).values()):
-            before = f"an earlier version failed in {failure.reason}, and this one has not run yet"
-            status = status.because("; ".join(filter(None, (status.reason, before))))
-        return status._replace(condition=Condition.FAILING)
-    if status.state not in _ACTIVE or row.spec.mode in {Mode.CRON, Mode.BATCH}:
+    if row.spec.mode is Mode.CRON:
+        return _of_schedule(cluster, row, status, now_ms)
+    if status.state not in _ACTIVE or row.spec.mode is Mode.BATCH:
         return status
     present = present_replicas(cluster, row)
     if waiting := next((one for one in present if one.reason and one.cause == status.cause), None):
@@ -57,9 +54,15 @@ def with_condition(
         for one in present
         if one.state is AssignmentState.RUNNING
     ]
-    silent = [record for record, listens in tried if listens is False]
-    listens = any(listens for _, listens in tried) or (False if silent else None)
-    status = status if listens is None else status._replace(listens=listens)
+    closed = {
+        one.assignment_id: cluster.closed_ports.get(one.assignment_id, ClosedPorts()) for one, _ in tried
+    }
+    silent = [one for one, listens in tried if listens is False or closed[one.assignment_id].missed]
+    serving = [one for one, listens in tried if listens and one not in silent]
+    if silent and not serving:
+        status = status._replace(listens=False)
+    elif any(not closed[one.assignment_id].numbers for one in serving):
+        status = status._replace(listens=True)
     if looping := next((one for one in present if is_looping(one, row.spec, now_ms)), None):
         status = status._replace(condition=Condition.RESTARTING)
         return (
@@ -67,7 +70,24 @@ def with_condition(
         )
     if unhealthy := next(filter(is_unhealthy, present), None):
         return status.because(unhealthy.reason, cause_of(unhealthy))._replace(condition=Condition.UNHEALTHY)
-    return _with_silent(status, row, silent, now_ms) if silent else status
+    if not silent:
+        return status
+    record = max(silent, key=lambda one: _waited_ms(one, now_ms))
+    numbers = closed[record.assignment_id].missed or served_ports(row.spec) or [row.spec.port]
+    return _with_silent(status, row.spec, record, [*filter(None, numbers)], _waited_ms(record, now_ms))
+
+
+def _of_schedule(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
+) -> WorkloadStatus:
+    if present_replicas(cluster, row) and (missed := missed_run(cluster, row, now_ms)):
+        return status.because(missed.reason)._replace(condition=Condition.FAILING)
+    if status.state is not WorkloadState.SCHEDULED or not (failure := last_failure(cluster, row)):
+        return status
+    if not any(one.runs for one in cluster.latest(row.workload_id).values()):
+        before = f"an earlier version failed in {failure.reason}, and this one has not run yet"
+        status = status.because("; ".join(filter(None, (status.reason, before))))
+    return status._replace(condition=Condition.FAILING)
 
 
 def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[AssignmentRecord]:
@@ -80,7 +100,7 @@ def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[Assignm
 def counted_down(text: str, record: AssignmentRecord, now_ms: int) -> str:
     """Return a text that quotes a replica's reason, with the time that is left until its next start."""
     cause = cause_of(record)
-    if not cause.retry_s or cause.kind not in CRASHES:  # only these begin with the present state
+    if not cause.retry_s or cause.kind not in CRASHES or cause.step:  # these do not begin with the state
         return text
     left_s = max(1, cause.retry_s - max(0, now_ms - record.state_since_ms) // 1000)
     return text.replace(cause.retry_text, replace(cause, retry_s=left_s).retry_text)
@@ -111,29 +131,23 @@ def is_unhealthy(record: AssignmentRecord) -> bool:
     return record.state is AssignmentState.RUNNING and cause_of(record).kind == CauseKind.CHECK_FAILED
 
 
+def _waited_ms(record: AssignmentRecord, now_ms: int) -> int:
+    has_exited = record.exits is not None and record.exits.is_recent(now_ms)
+    return now_ms - (record.created_ms if has_exited else record.state_since_ms)
+
+
 def _with_silent(
-    status: WorkloadStatus, row: WorkloadRecord, silent: Sequence[AssignmentRecord], now_ms: int
+    status: WorkloadStatus,
+    spec: WorkloadSpec,
+    record: AssignmentRecord,
+    numbers: Sequence[int],
+    waited_ms: int,
 ) -> WorkloadStatus:
-    """Return the status of a workload with replicas that do not listen."""
-
-    def waited_ms(record: AssignmentRecord) -> int:
-        has_exited = record.exits is not None and record.exits.is_recent(now_ms)
-        return now_ms - (record.created_ms if has_exited else record.state_since_ms)
-
-    record = max(silent, key=waited_ms)
-    if waited_ms(record) < _MENTION_MS:
+    """Return the status of a workload with a replica that does not listen on some ports."""
+    if waited_ms < _MENTION_MS:
         return status
-    is_late, numbers = (
-        waited_ms(record) >= LISTEN_MS,
-        [str(port) for port in served_ports(row.spec) or [row.spec.port] if port],
-    )
-    ports = (
-        f"port {few(numbers, 3)}"
-        if numbers
-        else "its port"
-        if row.spec.kind.has_own_network
-        else "$SWARM_PORT"
-    )
+    is_late, unnamed = waited_ms >= LISTEN_MS, "its port" if spec.kind.has_own_network else "$SWARM_PORT"
+    ports = f"port {few([*map(str, numbers)], 3)}" if numbers else unnamed
     reason = f"replica {record.replica} does not listen on {ports}{'' if is_late else ' yet'}"
     status = status.because("; ".join(filter(None, (reason, status.reason))), Cause(CauseKind.NOT_LISTENING))
-    return status._replace(condition=Condition.UNREACHABLE) if is_late and not status.listens else status
+    return status._replace(condition=Condition.UNREACHABLE) if is_late and status.listens is False else status

@@ -133,7 +133,8 @@ def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadR
     """Return the view of a daemon workload with the reasons of the nodes that have no replica."""
     reasons = why_left_out(cluster, workload)
     if reasons and view.state is WorkloadState.PENDING and not workload.wanted:
-        return replace(view, reason=reasons, remedy=remedy(cluster, demand_of(workload.spec)))
+        advice = remedy(cluster, demand_of(workload.spec), in_file=bool(workload.spec.app))
+        return replace(view, reason=reasons, remedy=advice)
     return replace(view, placement_note=f"{_EVERYWHERE}. These do not fit: {reasons}") if reasons else view
 
 

@@ -179,7 +179,7 @@ class ProcessDriver:
             env = {**env, **grant.secret_env, **grant.env, **variables(assignment, self._node)}
             extra_paths = [place.source for place in grant.places if not place.writable]
             extra_paths += python.paths
-            bounds = {**self._bounds(job), **_device_bounds(grant), "hidden": grant.secret_env.keys()}
+            bounds = {**self._bounds(job), **_device_bounds(grant), "hidden": {*grant.secret_env, *grant.env}}
             begin = partial(self._begin, name, command, env, directory, extra_paths, **bounds)
             if assignment.spec.on_partition is OnPartition.STOP and self._guard is not None:
                 self._guard.cover()
@@ -257,7 +257,7 @@ class ProcessDriver:
     ) -> tuple[_native.Process, FindHint | None, _Spawn]:
         """Start a command that may read its usual files and those in ``extra_paths``.
 
-        No explanation shows the values of the variables in ``hidden``.
+        No explanation is about the variables in ``hidden``: secrets, and paths that the agent has opened.
 
         Returns:
             The process, a function that explains its failure, and one that starts another command beside it.

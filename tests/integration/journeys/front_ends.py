@@ -36,11 +36,12 @@ def until_transferred(swarm: Swarm, begun: TransferList) -> None:
             raise error(one.code, **one.fields)
 
 
-def stop_all(swarm: Swarm, *, waits: bool) -> None:
+def stop_app(swarm: Swarm, app: str, *, waits: bool) -> None:
     workloads = swarm.api.workloads
-    for one in workloads.list().items:
+    ours = [one.workload_id for one in workloads.list().items if one.spec.app == app]
+    for one in map(workloads.get, ours):
         swarm.workload(one.workload_id).stop() if waits else workloads.stop(one.workload_id)
-    while not all(map(is_over, workloads.list().items)):
+    while not all(is_over(workloads.get(one)) for one in ours):
         time.sleep(0.5)
 
 
@@ -55,8 +56,8 @@ def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
             swarm.workload(name).scale(int(count)) if waits else api.workloads.scale(
                 name, ScaleRequest(replicas=int(count))
             )
-        case "stop", _:
-            stop_all(swarm, waits=waits)
+        case "stop", app:
+            stop_app(swarm, app, waits=waits)
         case "migrate", name, node:
             if (begun := api.volumes.move(MoveRequest(node=node, workload=name))).items:
                 until_transferred(swarm, begun)

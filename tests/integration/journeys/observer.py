@@ -57,6 +57,8 @@ class Timeline:
     messages: list[Message] = field(default_factory=list)
     #: The times during which a user has stopped the app.
     pauses: list[tuple[float, float]] = field(default_factory=list)
+    #: The times from the deployment of a bad version until the good one is back.
+    bad_updates: list[tuple[float, float]] = field(default_factory=list)
 
 
 class Observer(threading.Thread):

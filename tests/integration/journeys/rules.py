@@ -58,6 +58,8 @@ def status(timeline: Timeline) -> Iterator[Finding]:
             break
         stale = [one for one in claim.problems if not one.startswith(_LASTING)]
         is_past = any(one.startswith(_LASTING) for one in claim.problems)
+        # A bad version fails while the old one serves the visitor.
+        is_past |= any(since <= claim.at <= to for since, to in timeline.bad_updates)
         if stale and not is_past and _is_calm(timeline, claim.at):
             yield Finding("status", f"{when} the app works, with problems {stale}")
             break

@@ -48,7 +48,7 @@ class _Trip:
         if journey.layout in {"spread", "two-replicas"}:
             cluster.admin("deploy", self._file(is_whole=False))
             cluster.add_node("left")
-        if not (journey.action == "deploy" and self._try("deploy", self._file())):
+        if not (journey.action == "deploy" and self._deploy_as_user()):
             cluster.admin("deploy", self._file())
         if "left" not in cluster.agents:
             cluster.add_node("left")
@@ -104,6 +104,12 @@ class _Trip:
 
     # ---- actions
 
+    def _deploy_as_user(self) -> bool:
+        step = "deploy", self._file()
+        if self._journey.event == "upgrade":  # the last release answers, whose advice stays as it is
+            return self._step(*step).code == 0
+        return self._try(*step)
+
     def _prepare(self) -> None:
         """Do what the action needs from the time before the event."""
         if self._journey.action == "roll-back":
@@ -119,15 +125,15 @@ class _Trip:
         if action == "update" and self._try("deploy", self._file(2)):
             self._expect_version(2, "an update")
         elif action in BAD_UPDATES:
+            began = time.monotonic()
             self._update_badly(action)
+            self._timeline.bad_updates.append((began, time.monotonic()))
         elif action == "roll-back" and self._try("revert", self._subject):
             self._expect_version(1, "a rollback", _UNWAITED_S)
         elif action == "scale" and self._try("scale", store, "3") and self._timeline.visits[-1].works:
             self._expect(lambda _: self._home.workload("store")["running"] == 3, "scaling")
-        elif action == "migrate" and self._try("migrate", store, "left"):
-            self._expect(
-                lambda visit: visit.works and self._nodes_of_store() == {"left"}, "a move", _UNWAITED_S
-            )
+        elif action == "migrate":
+            self._migrate("migrate", store, "left")
         elif action in {"stop-start", "remove"}:
             self._stop(action)
         elif action in RESTORES:
@@ -151,6 +157,15 @@ class _Trip:
             if done.code == 0 and front != "dashboard" and not is_excused:
                 self.findings.append(Finding("status", f"a bad update was called a success: {done.output}"))
             self._expect_rollback()
+
+    def _migrate(self, *step: str) -> None:
+        done = self._step(*step)
+        if done.code and "left" in self._nodes_of_store():
+            return  # a replica is there already: the second one, or one whose node was lost
+        if done.code == 0 or (done.code and self._follow_advice(done, *step)):
+            self._expect(
+                lambda visit: visit.works and self._nodes_of_store() == {"left"}, "a move", _UNWAITED_S
+            )
 
     def _has_update(self) -> bool:
         return self._home.workload(app.subject_of(self._journey)).get("update") is not None

@@ -278,7 +278,37 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
         assert not _answers(mute := int(ports[0].partition(":")[0]))
         assert f"of port {mute} found nothing that listens on port 80" in world.stratoswarm_ok("why", "admin")
+        assert "can be reached" not in done.stdout + done.stderr
+        (problem,) = eventually(lambda: world.view("problems")["items"], "the problem", deadline_s=40)
+        assert problem["detail"] == "replica 0 does not listen on port 80"
         world.stratoswarm_ok("stop", "admin")
+
+
+@pytest.mark.docker
+@pytest.mark.parametrize(
+    "command",
+    ["httpd -f -p 22", "httpd -p 22; httpd -f -p 80 & sleep 2; kill $!; exec sleep 600"],
+    ids=["never", "briefly"],
+)
+def test_an_update_that_closes_one_of_two_ports_is_rolled_back(world: World, tmp_path: Path, command) -> None:
+    world.start_coordinator()
+    world.device("pi-1", token=world.token("--allow", "docker"))
+    world.wait_state("pi-1", "ready")
+    file, ports = tmp_path / "deploy.json", [{"publish": free_port(), "port": port} for port in (80, 22)]
+    with shell_image() as image:
+
+        def deploy(line: str, healthy_for: str):
+            update = {"deadline": "12s", "healthy_for": healthy_for}
+            git = {"image": image, "command": ["sh", "-c", line], "ports": ports, "stop_grace": "0s"}
+            file.write_text(json.dumps({"workloads": {"git": {**git, "update": update}}}))
+            return world.stratoswarm("deploy", str(file))
+
+        done = deploy("httpd -p 22; httpd -f -p 80", "0s")
+        assert "git can be reached at" in done.stdout + done.stderr
+        done = deploy(command, "6s")
+        assert (done.returncode, world.workload("git")["version"]) == (1, 1), done.stderr
+        assert "does not listen on its ports" in done.stderr
+        world.stratoswarm_ok("stop", "git")
 
 
 @pytest.mark.docker

@@ -16,6 +16,7 @@ from swarmlet.model.log_lines import Range
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.workloads.resources import secrets
+from tests.integration.harness import World
 from tests.integration.workload_node import workload_node
 from tests.unit.workloads.samples import assignment
 
@@ -52,3 +53,15 @@ def test_a_service_starts_again_and_a_job_is_told(
             await node.supervisor.stop_all("the test ends")
 
     asyncio.run(act())
+
+
+def test_the_secrets_are_not_blamed_for_a_failure(world: World) -> None:
+    world.start_coordinator()
+    world.device("pi-1", token=world.token())
+    world.wait_state("pi-1", "ready")
+    world.stratoswarm_ok("secret", "set", "password", "--file", __file__)
+    script = "cat $SWARM_SECRETS/password; exit 1"
+    done = world.stratoswarm(
+        "run", "--name", "job", "--wait", "--secret", "password", "--", "sh", "-c", script
+    )
+    assert (done.returncode, world.workload("job")["reason"]) == (1, "replica 0 failed: exit code 1")

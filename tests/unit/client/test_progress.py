@@ -10,6 +10,7 @@ import pytest
 from swarmlet.client.progress import End, Neighbours, change_status, failure, in_application, with_doubts
 from swarmlet.client.wait import late
 from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.membership import NodeState
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Mode, Together
 from swarmlet.model.states import AssignmentState, WorkloadState
@@ -42,6 +43,12 @@ def test_a_new_replica_counts_when_it_was_well_for_a_while() -> None:
     unwell = change_status(change(), web(assignments=here(healthy=False)))
     assert unwell.end is None
     assert "not answering well yet" in unwell.said
+
+
+def test_an_unchanged_workload_on_a_node_that_is_down_is_no_success() -> None:
+    item = web(assignments=here(node_state=NodeState.DOWN), down=True, running=0, reason="pi is down")
+    told = failure(unchanged := change(Change.UNCHANGED), item, change_status(unchanged, item))
+    assert (told.exit_code, told.next[:8]) == (6, "start pi")
 
 
 def test_a_daemon_that_was_not_scheduled_yet_is_waited_for() -> None:
@@ -102,7 +109,7 @@ def test_a_version_that_failed_is_over_when_the_one_before_does_not_run_either()
     told = failure(change(Change.UPDATE, 4), item, now)
     assert now.end is End.FAILED
     assert told is not None
-    assert "version 3 does not run either" in told.what
+    assert "version 3 exits too" in told.what
 
 
 def test_a_batch_has_got_through_when_its_tasks_began() -> None:

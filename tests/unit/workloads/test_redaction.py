@@ -20,6 +20,7 @@ PASSWORD = 'p@ss/w"rd 77!'
     [
         PASSWORD,
         PASSWORD[:11],
+        PASSWORD.upper(),
         quote(PASSWORD, safe=""),
         json.dumps(PASSWORD)[1:-1],
         PASSWORD.encode().hex(),

@@ -159,9 +159,7 @@ def _secret(_part: Part, reference: Reference) -> Objection:
 
 
 def _published(_part: Part, reference: Reference) -> Objection:
-    hint = (
-        f"{_ASK}; or leave the port out, and reach it from your machine with  stratoswarm port-forward NAME"
-    )
+    hint = f"{_ASK}; or leave the port out: users with the right to  exec  reach it by  port-forward"
     return Objection(f"publishes port {reference.name} on the coordinator", hint)
 
 

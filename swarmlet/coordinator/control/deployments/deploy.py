@@ -504,7 +504,7 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
 def _remedy(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the advice for a workload that no node takes."""
     demand = demand_of(spec)
-    advice = remedy(cluster, demand) or last_resort(cluster, demand)
+    advice = remedy(cluster, demand, in_file=bool(spec.app)) or last_resort(cluster, demand)
     has_limits = spec.pod and (demand.resources.cpu or demand.resources.memory_mb)
     return f"{advice}; if its limits are too high, deploy it with  --without limits" if has_limits else advice
 

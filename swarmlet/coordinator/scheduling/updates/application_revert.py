@@ -101,7 +101,8 @@ def _failed_versions(
     """Yield the versions whose updates have failed, or that die soon after them."""
     for row in updated:
         deployed_ms = row.rollout.deployed_ms
-        is_watched = not is_unproven(row) and now_ms - deployed_ms < PROBATION_MS
+        is_through = row.rollout.through or not is_unproven(row)  # but for replicas on nodes that are down
+        is_watched = is_through and now_ms - deployed_ms < PROBATION_MS
         if _has_failed(row):
             yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)), deployed_ms)
         elif is_watched and (fault := _early_end(cluster, row, observe)):
@@ -137,13 +138,14 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
     earlier = [record for record in records if record.version == row.rollout.previous]
     is_usual = any(one.restarts >= failures.MOST_RESTARTS or one.state in ENDED_ITSELF for one in earlier)
     new = [record for record in records if record.version == row.version]
-    if 2 * sum(bool(one.restarts) or one.state in ENDED_ITSELF for one in new) < row.wanted:
+    if 2 * sum(bool(one.restarts) or one.state in ENDED_ITSELF for one in new) < min(row.wanted, len(new)):
         return None
     for record in new:
         if record.state is AssignmentState.SUCCEEDED and row.spec.ports and not is_usual:
             return Why(f"replica {record.replica} ended, and its ports lead nowhere")
         if record.state is AssignmentState.FAILED or (record.restarts and (record.exit_code or not is_usual)):
-            return failures.fault_of(row, observe(row), row.version)
+            unproven = replace(row, rollout=replace(row.rollout, proven_ms=0))
+            return failures.fault_of(unproven, observe(row), row.version)
     return None
 
 
@@ -211,9 +213,11 @@ def _remarks(
 ) -> Iterator[str]:
     """Yield what stays new, why, and the command that takes it back."""
     for cause in dict.fromkeys(staying.values()):
-        specs = (cluster.workloads[key].spec for key, why in staying.items() if why == cause)
-        names = sorted(shown_name(cluster, spec) for spec in specs)
-        yield f"{few(names, _NAMED)} stayed new, since {cause} (back: stratoswarm update revert {names[0]})"
+        rows = (cluster.workloads[key] for key, why in staying.items() if why == cause)
+        earlier = {shown_name(cluster, row.spec): row.rollout.good or row.rollout.previous for row in rows}
+        # The sentence stays after the command, and without the version a second one would undo the first.
+        back = f"stratoswarm update revert {min(earlier)} --to {earlier[min(earlier)]}"
+        yield f"{few(sorted(earlier), _NAMED)} stayed new, since {cause} (back: {back})"
     tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:
         yield f"what {few(sorted(tasks), _NAMED)} did is not undone"

@@ -99,7 +99,7 @@ def unhealthy_reason(copy: Copy) -> str:
     if copy.sidecar:
         return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
     if copy.is_silent:
-        return f"{copy.name}: it does not listen on any of its ports"
+        return f"{copy.name}: it does not listen on its ports"
     is_running = record.state is AssignmentState.RUNNING
     silent = "it has not answered its health check well" if is_running else f"it is {record.state}"
     return f"{copy.name}: {without_retry(record) or silent}"

@@ -89,7 +89,8 @@ def of_workload(
     is_of_update = any(record.version == failed for record in current)
     trouble = _of_replicas(row, status, present, now_ms)
     trouble = trouble or (None if is_of_update else _of_condition(status))
-    trouble = trouble or (None if away else _of_waiting(row, status, now_ms))
+    is_told = away or status.condition == Condition.FAILING
+    trouble = trouble or (None if is_told else _of_waiting(row, status, now_ms))
     if trouble is None:
         return
     key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
@@ -120,13 +121,16 @@ def with_outages(cluster: ClusterState, found: Sequence[Symptom | Stranded]) -> 
         row = cluster.workloads.get(workload.workload_id) if workload else None
         return row.spec.app if row else ""
 
-    lost = defaultdict[str, frozenset[str]](frozenset)
+    lost = defaultdict[str, list[Stranded]](list)
     for one in found:
         if isinstance(one, Stranded) and not one.workload.running and (app := app_of(one.workload)):
-            lost[app] |= one.node_uids
+            lost[app].append(one)
     for one in found:
-        is_knock_on = isinstance(one, Symptom) and one.kind in _KNOCK_ON and app_of(one.workload) in lost
-        yield Stranded(one.workload, lost[app_of(one.workload)]) if is_knock_on and one.workload else one
+        others = (
+            lost.get(app_of(one.workload), ()) if isinstance(one, Symptom) and one.kind in _KNOCK_ON else ()
+        )
+        uids = frozenset(uid for other in others if other.workload != one.workload for uid in other.node_uids)
+        yield Stranded(one.workload, uids) if uids and one.workload else one
 
 
 def _affected(cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus) -> AffectedWorkload:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 
 import pytest
 
 from swarmlet.clock import SystemClock
+from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.store.commands import ReportObserved
 from swarmlet.link.network_messages import Names, NetworkReport
 from swarmlet.model.causes import Cause, CauseKind
@@ -149,7 +151,7 @@ async def test_a_schedule_is_a_problem_from_a_failed_or_missed_run_until_one_suc
         assert await shown(client) == (["scheduled"], [])
         await observe(client, key, State.RUNNING)
         later(700)
-        assert await summaries(client) == ["dump has missed a scheduled run"]
+        assert await shown(client) == (["failing"], ["dump has missed a scheduled run"])
         await turn(client, client.uids, NodeState.DOWN)
         assert await summaries(client) == ["pi is down"]
 
@@ -228,7 +230,7 @@ async def test_a_version_that_never_listens_is_rolled_back_at_its_deadline(tmp_p
         await observe(client, new, State.RUNNING)
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         (problem,) = await listed(client)
-        assert "does not listen on any of its ports; version 1 serves" in problem["detail"]
+        assert "does not listen on its ports; version 1 serves" in problem["detail"]
         assert problem["cause"] == {"kind": "not-listening"}
 
 
@@ -260,3 +262,54 @@ async def test_a_service_that_runs_apart_is_rolled_back_when_it_keeps_exiting_af
             state.workloads[workload_id].rollout.reason
             == "soon after its update, replica 1 on pi: exit code 1"
         )
+
+
+async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_path, later) -> None:
+    async with cluster(tmp_path) as client:
+        state, network = client.parts.cluster, client.services.network
+        db, web = await deploy(client, {**SERVICE, "name": "db", "port": 5432}, {**SERVICE, "name": "web"})
+        for workload_id in (web, db):
+            await observe(client, key := (await replicas(client, workload_id))[0], State.RUNNING)
+        network.put_report(client.uids[0], NetworkReport(db))
+        checks = asyncio.create_task(PortChecks(state, network, None, lambda _: False, lambda _: None).run())
+        await client.parts.until(lambda: state.listening.get(key) is False)
+        later(25)
+        assert await summaries(client) == ["db cannot be reached"]
+        network.put_report(client.uids[0], NetworkReport(db, ready={key: (5432,)}))
+        await client.parts.until(lambda: state.listening[key])
+        assert await summaries(client) == []
+        checks.cancel()
+
+
+async def test_advice_for_a_file_has_no_options_of_run(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        large = {**SERVICE, "name": "db", "resources": {"memory_mb": 900_000}}
+        tried = {"app": "shop", "dry_run": True, "workloads": [large]}
+        (item,) = (await client.ask("POST", "/v1/deployments", tried))[1]["items"]
+        assert item["remedy"].startswith("in the file, ask for at most  memory: ")
+
+
+async def test_a_version_that_keeps_exiting_is_reported_and_rolled_back_while_a_node_is_down(
+    tmp_path,
+) -> None:
+    async with cluster(tmp_path, "nas", "pi") as client:
+        state = client.parts.cluster
+        web = {**SERVICE, "name": "web", "replicas": 2, "port": 8000, "update": {"healthy_for_s": 0}}
+        (workload_id,) = await deploy(client, web)
+        await client.parts.until(lambda: len(state.latest(workload_id)) == 2)
+        for record in list(state.latest(workload_id).values()):
+            await observe(client, record.assignment_id, State.RUNNING)
+        await turn(client, client.uids[:1], NodeState.DOWN)
+        await deploy(client, {**web, "command": ["other"]})
+        (old,) = (key for key, one in state.assignments.items() if one.node_uid == client.uids[1])
+        await client.parts.until(lambda: state.assignments[old].stop)
+        await observe(client, old, State.STOPPED)
+        new = (await replicas(client, workload_id, version=2))[0]
+        await observe(client, new, State.RUNNING)
+        await client.parts.until(lambda: state.workloads[workload_id].rollout.through)
+        for restarts in (1, 2):
+            await observe(client, new, State.PREPARING, restarts=restarts, **EXITED)
+            assert len(await summaries(client)) == 2
+            await observe(client, new, State.RUNNING, restarts=restarts)
+        await observe(client, new, State.PREPARING, restarts=3, **EXITED)
+        await client.parts.until(lambda: state.workloads[workload_id].version == 1)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from swarmlet.coordinator.kube import empty_services
 from swarmlet.model.network_spec import ServicePort
 from swarmlet.model.workload import for_node
 from tests.unit.coordinator.kube.writes.test_handlers import (
@@ -126,6 +127,21 @@ async def test_a_service_without_pods_says_so_in_its_events_and_in_the_view_of_a
         assert [(one["workload"], one["why"]) for one in reaches] == [("db", why)]
         await kube.create(workload("db", pod=IN_CONTAINER))
         assert (await kube.ok("GET", "Service/db")).body["status"] == {"loadBalancer": {}}
+
+
+async def test_a_service_without_pods_is_a_problem_while_its_namespace_has_others(
+    tmp_path, monkeypatch
+) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.create(leading("db", 5432, "db"))
+        services = kube.far.services
+        monkeypatch.setattr(empty_services, "_NEW_MS", 0)
+        assert await empty_services.notes(services) == []
+        await kube.create(listening(8080))
+        (note,) = await empty_services.notes(services)
+        assert (note.key, note.detail) == ("service:shop/db", "it selects no pod: none has app=db")
+        await kube.create(workload("db", pod=IN_CONTAINER))
+        assert await empty_services.notes(services) == []
 
 
 async def test_each_change_of_a_pod_that_has_to_end_first_says_so_and_scaling_does_not(tmp_path) -> None:
