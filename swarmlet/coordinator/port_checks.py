@@ -1,14 +1,15 @@
 """Finds out whether replicas listen on the ports to which published ports, domains and names lead.
 
 Each port of a replica is tried until it accepts a connection, and then left alone: programs log or count
-connections that send nothing. It is tried once more before an update is through, and after it has refused a
-visitor. Many files publish ports that nothing uses, so one closed port among open ones counts only if it was
-open before, also in the previous version, or has refused a visitor. Nothing is stored.
+connections that send nothing. It is tried once more at the start and the end of an update, and after it has
+refused a visitor. Many files publish ports that nothing uses, so one closed port among open ones counts only
+if it has refused a visitor, or if the version before an update had it open. Nothing is stored.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -39,14 +40,14 @@ _AT_ONCE, _MOST_PORTS = 32, 8
 _UNUSED_S: Final = 120.0
 #: The part of ``healthy_for`` after which the open ports of a new version are tried again.
 _AGAIN_AT: Final = 0.75
+#: Seconds for which a deployment waits to learn the open ports of the old versions.
+_BEFORE_UPDATE_S: Final = 3.0
 
 
 @dataclass
 class _Ports:
     """What is known of the ports of one replica; ``None`` is the only port of a process."""
 
-    #: Those that it or the previous version has had open.
-    needed: set[int | None]
     open: set[int | None] = field(default_factory=set)
     visited: set[int | None] = field(default_factory=set)
 
@@ -75,8 +76,8 @@ class PortChecks:
         self._due = asyncio.Queue[str]()
         self._followed: set[str] = set()
         self._ports: dict[str, _Ports] = {}
-        #: The open ports of the replica of each workload that was last seen to listen.
-        self._usual: dict[str, set[int | None]] = {}
+        #: The ports that each workload with several had open before its last update.
+        self._before: dict[str, set[int | None]] = {}
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._follow(cluster.assignments)
 
@@ -93,7 +94,7 @@ class PortChecks:
             if (row := self._cluster.workloads.get(workload_id)) and _has_port(row.spec):
                 self._follow(one.assignment_id for one in self._cluster.latest(workload_id).values())
             if row is None or row.stopping:
-                self._usual.pop(workload_id, None)
+                self._before.pop(workload_id, None)
 
     def refused(self, assignment_id: str, port: int | None) -> None:
         """Try a port of a replica again that has refused a visitor."""
@@ -101,6 +102,26 @@ class PortChecks:
             known.open -= {port, None}
             known.visited.add(port)
             self._make_due(assignment_id)
+
+    async def before_update(self, workload_ids: Iterable[str]) -> None:
+        """Find the open ports of workloads, which their next versions then have to open too.
+
+        Earlier results do not serve: a program may have closed the port of its setup page since.
+        """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_BEFORE_UPDATE_S):
+                await asyncio.gather(*map(self._look_at, workload_ids))
+
+    async def _look_at(self, workload_id: str) -> None:
+        row = self._cluster.workloads.get(workload_id)
+        if row is None or row.rollout.active:  # the version before a bad one counts
+            return
+        self._before.pop(workload_id, None)
+        records = self._cluster.latest(workload_id).values()
+        record = next((one for one in records if self._cluster.listening.get(one.assignment_id)), None)
+        if record is not None and len(served_ports(row.spec)) > 1:
+            await self._closed(record, known := _Ports())
+            self._before[workload_id] = known.open
 
     def _make_due(self, key: str) -> None:
         if key not in self._followed:
@@ -117,13 +138,9 @@ class PortChecks:
                     cluster.listening.pop(key, None)
                     cluster.closed_ports.pop(key, None)
             elif key not in self._ports and self._is_server(record):
-                self._ports[key] = _Ports(self._needed_by(record))
+                self._ports[key] = _Ports()
                 cluster.listening.setdefault(key, None)
                 self._make_due(key)
-
-    def _needed_by(self, record: AssignmentRecord) -> set[int | None]:
-        """Return the ports that a new version has to open because the one before it had them open."""
-        return {*self._usual.get(record.workload_id, ())} if self._is_judged(record) else set()
 
     def _is_server(self, record: AssignmentRecord) -> bool:
         """Return whether a replica should listen for as long as it runs. A task may take one connection."""
@@ -177,17 +194,15 @@ class PortChecks:
     def _note(self, record: AssignmentRecord, known: _Ports, closed: set[int | None]) -> None:
         """Publish the result of a try."""
         cluster, key = self._cluster, record.assignment_id
-        known.needed |= known.open
-        listens = not closed or (bool(known.open) and closed.isdisjoint(known.needed))
+        needed = self._before.get(record.workload_id, set()) if self._is_judged(record) else set()
+        listens = not closed or (bool(known.open) and closed.isdisjoint(needed))
         if known.open and (numbers := {port for port in closed if port}):
-            missed = numbers & (known.needed | known.visited)
+            missed = numbers & (needed | known.visited)
             cluster.closed_ports[key] = ClosedPorts(tuple(sorted(numbers)), tuple(sorted(missed)))
         else:
             cluster.closed_ports.pop(key, None)
         has_begun = listens and not cluster.listening.get(key)
         cluster.listening[key] = listens
-        if listens:
-            self._usual[record.workload_id] = {*known.open}
         if has_begun:
             self._on_listening(record.workload_id)
 

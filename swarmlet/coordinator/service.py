@@ -501,6 +501,7 @@ class Coordinator:
             overview=self._overview,
             stopping=asyncio.Event(),
             notes=self._all_notes,
+            check_ports=self._port_checks.before_update,
             outbox=self._outbox,
             troubles=self._troubles,
             mesh=self._hub,

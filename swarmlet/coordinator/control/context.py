@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, Protocol, TypeVar
 
@@ -83,6 +83,10 @@ async def no_notes() -> Sequence[Note]:
     return ()
 
 
+async def _check_nothing(_workload_ids: Iterable[str]) -> None:
+    """Stand in for the port checks of a coordinator that has none."""
+
+
 @dataclass(frozen=True, slots=True)
 class Services:
     """The services that operations may use."""
@@ -131,6 +135,8 @@ class Services:
     collecting: LogCollector | None = None
     #: Returns all notes of the cluster.
     notes: Callable[[], Awaitable[Sequence[Note]]] = no_notes
+    #: Finds the open ports of workloads that are about to be updated.
+    check_ports: Callable[[Iterable[str]], Awaitable[None]] = _check_nothing
     #: The messages that wait for receivers of notifications.
     outbox: Outbox = field(default_factory=Outbox)
     #: Returns sentences about current problems of the coordinator.

@@ -66,7 +66,7 @@ _ENDED_MOST = 64
 
 
 class ClosedPorts(NamedTuple):
-    """The closed ports of a replica; the ``missed`` ones were open before, or have refused a visitor."""
+    """The closed ports of a replica; the ``missed`` ones have refused a visitor, or hold up an update."""
 
     numbers: tuple[int, ...] = ()
     missed: tuple[int, ...] = ()

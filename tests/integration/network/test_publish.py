@@ -285,29 +285,33 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
 
 
 @pytest.mark.docker
-@pytest.mark.parametrize(
-    "command",
-    ["httpd -f -p 22", "httpd -p 22; httpd -f -p 80 & sleep 2; kill $!; exec sleep 600"],
-    ids=["never", "briefly"],
-)
-def test_an_update_that_closes_one_of_two_ports_is_rolled_back(world: World, tmp_path: Path, command) -> None:
+@pytest.mark.timeout(150)
+def test_an_update_has_to_open_the_ports_that_the_old_version_has_open(world: World, tmp_path: Path) -> None:
     world.start_coordinator()
     world.device("pi-1", token=world.token("--allow", "docker"))
     world.wait_state("pi-1", "ready")
-    file, ports = tmp_path / "deploy.json", [{"publish": free_port(), "port": port} for port in (80, 22)]
+    file, ports = (
+        tmp_path / "deploy.json",
+        [{"publish": free_port(), "port": port} for port in (80, 22, 3000)],
+    )
     with shell_image() as image:
 
-        def deploy(line: str, healthy_for: str):
-            update = {"deadline": "12s", "healthy_for": healthy_for}
+        def deploy(line: str, healthy_for: str = "0s"):
+            update = {"deadline": "10s", "healthy_for": healthy_for}
             git = {"image": image, "command": ["sh", "-c", line], "ports": ports, "stop_grace": "0s"}
             file.write_text(json.dumps({"workloads": {"git": {**git, "update": update}}}))
             return world.stratoswarm("deploy", str(file))
 
-        done = deploy("httpd -p 22; httpd -f -p 80", "0s")
+        # The setup page at 3000 closes for good, as that of AdGuard Home does.
+        setup = "httpd -f -p 3000 & sleep 4; kill $!; echo set up; exec sleep 600"
+        done = deploy(f"httpd -p 22; httpd -p 80; {setup}")
         assert "git can be reached at" in done.stdout + done.stderr
-        done = deploy(command, "6s")
-        assert (done.returncode, world.workload("git")["version"]) == (1, 1), done.stderr
-        assert "does not listen on its ports" in done.stderr
+        eventually(lambda: "set up" in world.stratoswarm_ok("logs", "git"), "the end of the setup")
+        assert deploy("httpd -p 22; httpd -f -p 80").returncode == 0
+        for bad in ("httpd -f -p 22", "httpd -p 22; httpd -f -p 80 & sleep 2; kill $!; exec sleep 600"):
+            done = deploy(bad, "6s")
+            assert (done.returncode, world.workload("git")["version"]) == (1, 2), done.stderr
+            assert "does not listen on its ports" in done.stderr
         world.stratoswarm_ok("stop", "git")
 
 

@@ -214,6 +214,7 @@ async def enact(context: Context, plan: Plan) -> None:
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
     await note(context, request.app, noted(Change.UPDATE))
+    await context.services.check_ports([row.workload_id for row, _ in noted(Change.UPDATE)])
     if _changes(diffs) or plan.steer or plan.released:
         sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
         command = _command(context, plan, sealer)
