@@ -292,8 +292,9 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     if item.spec.mode is Mode.DAEMON and not item.wanted:  # the scheduler has not counted its nodes yet
         return _waits(item) or ChangeStatus("is starting")
     crashing = _crashing(item, told_new=expected.change in {Change.CREATE, Change.REPLACE})
-    if crashing:
-        return ChangeStatus(crashing, End.FAILED)
+    is_sick = expected.change is Change.UNCHANGED and cause_of(item).kind == CauseKind.CHECK_FAILED
+    if crashing or (is_sick and not item.running):
+        return ChangeStatus(crashing or item.reason, End.FAILED)
     live = _live(item)
     healthy = [
         replica

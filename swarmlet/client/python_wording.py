@@ -33,7 +33,7 @@ _PHRASES: Final = (
     (r"--memory (\d+m)", r'resources={"memory": "\1"}'),
     (r"\} resources=\{", ", "),
     (r"--(replica|tail) (\d+)", r"\1=\2"),
-    (r" \(--(replica|tail)\)| +\(--outputs(-keep| PATH)?\)", ""),
+    (r" \(--(replica|tail)\)| +\(--outputs(-keep| PATH)?\)| \(in a file  (cpu|memory|gpus): [^)]*\)", ""),
     (r"^--namespace (\S+)$", r'namespace="\1"'),
     (r"(?<!\S)--(every|name|namespace|prune|source|spread|timeout|timezone|together)(?![\w=-])", r"\1="),
 )

@@ -3,7 +3,7 @@
 Each port of a replica is tried until it accepts a connection, and then left alone: programs log or count
 connections that send nothing. It is tried once more at the start and the end of an update, and after it has
 refused a visitor. Many files publish ports that nothing uses, so one closed port among open ones counts only
-if it has refused a visitor, or if the version before an update had it open. Nothing is stored.
+if it has refused a visitor, or if the version before an update had it open. Results are not stored.
 """
 
 from __future__ import annotations
@@ -19,8 +19,10 @@ from swarmlet.coordinator.nodes.port_connections import OpenStream
 from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import is_live, is_well
+from swarmlet.coordinator.store import dismissals, receivers
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import PortTarget
@@ -28,7 +30,7 @@ from swarmlet.model.features import MAPS_ROOT, NETWORK, STREAMS
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself, served_ports
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, served_ports
 
 #: The pause between two tries is a tenth of the time so far, within these seconds.
 _SHORTEST_S, _LONGEST_S, _LONGEST_METERED_S = 0.2, 10.0, 600.0
@@ -48,6 +50,7 @@ _BEFORE_UPDATE_S: Final = 3.0
 class _Ports:
     """What is known of the ports of one replica; ``None`` is the only port of a process."""
 
+    wanted: tuple[int | None, ...] = ()
     open: set[int | None] = field(default_factory=set)
     visited: set[int | None] = field(default_factory=set)
 
@@ -81,8 +84,14 @@ class PortChecks:
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._follow(cluster.assignments)
 
-    async def run(self) -> None:
+    async def run(self, store: Store) -> None:
         """Try the replicas that are due, until cancelled."""
+        # A port that was reported before this start stays a problem without another visitor.
+        told = (await store.read(receivers.notices)).values()
+        keys = {*await store.read(dismissals.dismissals), *(key for one in told for key in one.symptoms)}
+        for key, known in self._ports.items():
+            if ClosedPorts.key_of((record := self._cluster.assignments[key]).workload_id) in keys:
+                known.visited.update(served_ports(self._spec_of(record)))
         async with asyncio.TaskGroup() as tasks:
             while True:
                 tasks.create_task(self._until_listening(await self._due.get()))
@@ -103,25 +112,32 @@ class PortChecks:
             known.visited.add(port)
             self._make_due(assignment_id)
 
-    async def before_update(self, workload_ids: Iterable[str]) -> None:
+    async def before_update(self, workload_ids: Iterable[str]) -> set[str]:
         """Find the open ports of workloads, which their next versions then have to open too.
 
         Earlier results do not serve: a program may have closed the port of its setup page since.
+
+        Returns:
+            The ids of those that were found to listen. One with a single public port is not tried again.
         """
+        found: set[str] = set()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_BEFORE_UPDATE_S):
-                await asyncio.gather(*map(self._look_at, workload_ids))
+                await asyncio.gather(*(self._look_at(workload_id, found) for workload_id in workload_ids))
+        return found
 
-    async def _look_at(self, workload_id: str) -> None:
+    async def _look_at(self, workload_id: str, found: set[str]) -> None:
         row = self._cluster.workloads.get(workload_id)
         if row is None or row.rollout.active:  # the version before a bad one counts
             return
         self._before.pop(workload_id, None)
+        if not _has_port(row.spec) or not is_service(row.spec) or len(served_ports(row.spec)) == 1:
+            return
         records = self._cluster.latest(workload_id).values()
-        record = next((one for one in records if self._cluster.listening.get(one.assignment_id)), None)
-        if record is not None and len(served_ports(row.spec)) > 1:
+        if record := next((one for one in records if one.state is AssignmentState.RUNNING), None):
             await self._closed(record, known := _Ports())
             self._before[workload_id] = known.open
+            found.update([workload_id] if known.open else [])
 
     def _make_due(self, key: str) -> None:
         if key not in self._followed:
@@ -137,10 +153,12 @@ class PortChecks:
                     del self._ports[key]
                     cluster.listening.pop(key, None)
                     cluster.closed_ports.pop(key, None)
-            elif key not in self._ports and self._is_server(record):
-                self._ports[key] = _Ports()
-                cluster.listening.setdefault(key, None)
-                self._make_due(key)
+            elif self._is_server(record):
+                wanted, known = _tried_ports(self._spec_of(record)), self._ports.get(key)
+                if known is None or known.wanted != wanted:  # ports change without a restart
+                    self._ports[key] = _Ports(wanted)
+                    cluster.listening.setdefault(key, None)
+                    self._make_due(key)
 
     def _is_server(self, record: AssignmentRecord) -> bool:
         """Return whether a replica should listen for as long as it runs. A task may take one connection."""
@@ -165,7 +183,7 @@ class PortChecks:
             if (known := self._ports.get(key)) is None:
                 break
             closed = await self._closed(record, known)
-            if closed is not None and key in self._ports:
+            if closed is not None and self._ports.get(key) is known:
                 self._note(record, known, closed)
             is_settled = closed is not None and cluster.listening.get(key) and not self._lacks(key)
             if is_settled and not is_confirmed and self._is_judged(record):
@@ -175,7 +193,7 @@ class PortChecks:
             elif is_settled and (not closed or clock() - began > _UNUSED_S):
                 open_before = len(known.open)
                 await asyncio.sleep(_LONGEST_S)  # visitors of a port that comes and goes cause no flood
-                if len(known.open) == open_before:
+                if len(known.open) == open_before and self._ports.get(key) is known:
                     break
             else:
                 longest_s = _LONGEST_METERED_S if self._is_metered(record.node_uid) else _LONGEST_S
@@ -211,7 +229,7 @@ class PortChecks:
         spec, features = self._spec_of(record), self._cluster.features.get(record.node_uid)
         if features is None or not is_well(record, spec, self._cluster.nodes.get(record.node_uid)):
             return None
-        ports = served_ports(spec)
+        ports = _tried_ports(spec)
         if not ports or STREAMS not in features:
             listens = self._is_reported(record) if NETWORK in features else True
             return None if listens is None else set() if listens else {None}
@@ -231,11 +249,19 @@ class PortChecks:
         return set() if is_unknown else {*ports[:_MOST_PORTS]} - known.open
 
     def _is_reported(self, record: AssignmentRecord) -> bool | None:
-        """Return whether a replica has any port, for a name or a domain without one, where its node looks."""
+        """Return whether a replica has its own port, or any if it names none, where its node looks."""
         if record.workload_id not in self._network.directory.callers:
             return True
-        ports = self._network.ports_of(record)
-        return None if ports is None else bool(ports)
+        ports, spec = self._network.ports_of(record), self._spec_of(record)
+        if ports is None:
+            return None
+        return spec.port in ports if spec.port and spec.kind.has_own_network else bool(ports)
+
+
+def _tried_ports(spec: WorkloadSpec) -> tuple[int | None, ...]:
+    """Return the ports to connect to; nodes report none of containers that find each other on one engine."""
+    is_inside = spec.together and spec.port and spec.kind.has_own_network
+    return served_ports(spec) or ((spec.port,) if is_inside else ())
 
 
 def _has_port(spec: WorkloadSpec) -> bool:

@@ -42,7 +42,7 @@ def redacted(text: str, secrets: Collection[str], variables: Collection[str]) ->
     ]
     for form in (form for form in forms if len(form) < _PIECE and form in lower):
         spans += (found.span() for found in re.finditer(rf"(?<![^\W_]){re.escape(form)}(?![^\W_])", lower))
-    spans += (found.span(1) for found in _PASSWORDS.finditer(text) if found[1])
+    spans += (found.span(1 if found[1] else 2) for found in _PASSWORDS.finditer(text))  # as from a file
     if len(text) >= _SHORTEST_VARIABLE and lower in everything:
         spans.append((0, len(text)))
     for start, end in spans:

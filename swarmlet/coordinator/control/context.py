@@ -83,8 +83,8 @@ async def no_notes() -> Sequence[Note]:
     return ()
 
 
-async def _check_nothing(_workload_ids: Iterable[str]) -> None:
-    """Stand in for the port checks of a coordinator that has none."""
+async def _check_nothing(_workload_ids: Iterable[str]) -> set[str]:
+    return set()
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,8 +135,8 @@ class Services:
     collecting: LogCollector | None = None
     #: Returns all notes of the cluster.
     notes: Callable[[], Awaitable[Sequence[Note]]] = no_notes
-    #: Finds the open ports of workloads that are about to be updated.
-    check_ports: Callable[[Iterable[str]], Awaitable[None]] = _check_nothing
+    #: Finds the open ports of workloads that are about to be updated, and returns those that listen.
+    check_ports: Callable[[Iterable[str]], Awaitable[set[str]]] = _check_nothing
     #: The messages that wait for receivers of notifications.
     outbox: Outbox = field(default_factory=Outbox)
     #: Returns sentences about current problems of the coordinator.

@@ -175,7 +175,7 @@ def _ready_first(cluster: ClusterState) -> list[tuple[NodeFacts, Collection[Grou
 
 
 def remedy(cluster: ClusterState, demand: Demand, *, in_file: bool = True) -> str:
-    """Return a step that is enough for one of the nodes, or an empty text; ``run`` has no file to change."""
+    """Return a step that is enough for one of the nodes, if any; ``in_file`` leaves options out."""
     if step := _node_remedy(cluster, demand):
         return _by_administrator(cluster, step)
     return (
@@ -302,9 +302,13 @@ def _size_remedy(cluster: ClusterState, demand: Demand, *, in_file: bool) -> str
     if not capacities:
         return ""
     most = _most(demand, max(capacities, key=partial(_size, demand))).items()
-    if in_file:
-        return f"in the file, ask for at most  {', '.join(f'{name}: {value}' for name, value in most)}"
-    return f"ask for at most {' '.join(f'--{name} {value}' for name, value in most)}"
+    fields = ", ".join(f"{name}: {value}" for name, value in most)
+    options = " ".join(f"--{name} {value}" for name, value in most)
+    return (
+        f"in the file, ask for at most  {fields}"
+        if in_file
+        else f"ask for at most {options} (in a file  {fields})"
+    )
 
 
 def _size(demand: Demand, capacity: Capacity) -> tuple[float, ...]:

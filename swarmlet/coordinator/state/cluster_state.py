@@ -71,6 +71,11 @@ class ClosedPorts(NamedTuple):
     numbers: tuple[int, ...] = ()
     missed: tuple[int, ...] = ()
 
+    @staticmethod
+    def key_of(workload_id: str) -> str:
+        """Return the key of the symptom of a workload with missed ports."""
+        return f"ports:{workload_id}"
+
 
 class ClusterState:
     """Nodes, workloads and assignments, with the indexes that decisions need.

@@ -281,6 +281,10 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         assert "can be reached" not in done.stdout + done.stderr
         (problem,) = eventually(lambda: world.view("problems")["items"], "the problem", deadline_s=40)
         assert problem["detail"] == "replica 0 does not listen on port 80"
+        world.stratoswarm_ok("problems", "dismiss", problem["problem_id"])
+        world.coordinator.stop()
+        world.start_coordinator()
+        eventually(lambda: world.view("problems", "--all")["items"] and world.workload("admin")["condition"])
         world.stratoswarm_ok("stop", "admin")
 
 
@@ -313,6 +317,26 @@ def test_an_update_has_to_open_the_ports_that_the_old_version_has_open(world: Wo
             assert (done.returncode, world.workload("git")["version"]) == (1, 2), done.stderr
             assert "does not listen on its ports" in done.stderr
         world.stratoswarm_ok("stop", "git")
+
+
+@pytest.mark.docker
+def test_an_update_that_closes_the_exposed_port_of_a_compose_service_is_no_success(
+    world: World, tmp_path: Path
+) -> None:
+    world.start_coordinator()
+    world.device("pi-1", token=world.token("--allow", "docker"))
+    world.wait_state("pi-1", "ready")
+    file = tmp_path / "compose.json"
+    with shell_image() as image:
+        usual = {"image": image, "stop_grace_period": "0s", "deploy": {"update_config": {"monitor": "0s"}}}
+        for command, words in (("httpd -f -p 6379", "runs"), ("sleep 600", "does not listen on port 6379")):
+            cache = {**usual, "command": command, "expose": [6379]}
+            front = {**usual, "command": "sleep 600", "depends_on": ["cache"]}
+            file.write_text(json.dumps({"name": "shop", "services": {"cache": cache, "front": front}}))
+            done = world.stratoswarm("deploy", str(file), "--timeout", "10s")
+            assert words in done.stdout + done.stderr
+        assert done.returncode == 7
+        world.stratoswarm_ok("stop", "--app", "shop")
 
 
 @pytest.mark.docker

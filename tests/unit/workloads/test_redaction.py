@@ -57,3 +57,8 @@ def test_the_rest_of_a_line_stays_readable(text: str, variable: str, shown: str)
 @given(st.text(max_size=100), st.text("0123456789@/.", min_size=8, max_size=60), st.text(max_size=100))
 def test_no_long_secret_survives(before: str, secret: str, after: str) -> None:
     assert secret not in redacted(before + secret + after, [secret], [])
+
+
+@pytest.mark.parametrize("line", ["password={}", '"api_key": "{}"', "DB_PASS = {}"])
+def test_what_reads_like_a_password_is_hidden_although_it_is_in_no_variable(line: str) -> None:
+    assert redacted(line.format("hunter2"), [], []) == line.format("(sealed)")

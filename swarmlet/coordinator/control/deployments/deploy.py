@@ -214,10 +214,10 @@ async def enact(context: Context, plan: Plan) -> None:
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
     await note(context, request.app, noted(Change.UPDATE))
-    await context.services.check_ports([row.workload_id for row, _ in noted(Change.UPDATE)])
+    listening = await context.services.check_ports([row.workload_id for row, _ in noted(Change.UPDATE)])
     if _changes(diffs) or plan.steer or plan.released:
         sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
-        command = _command(context, plan, sealer)
+        command = _command(context, plan, sealer, listening)
         if command.update and await older_coordinator(context.services):  # which knows no joint versions
             alone = (replace(asked, joint=False, image_check=False) for asked in command.update)
             command = replace(command, update=tuple(alone))
@@ -362,7 +362,7 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
     return specs
 
 
-def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
+def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) -> Deploy:
     request, diffs, ids = plan.request, plan.diffs, plan.ids
     submit, update, stop = list[Asked](), list[Asked](), list[str]()
     steer, adjust = list[Steer](), list[Adjust]()
@@ -374,7 +374,9 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
             submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
-            new_version = _on_trial(context.services, sealer.asked(diff.row.workload_id, diff.spec))
+            new_version = _on_trial(
+                context.services, sealer.asked(diff.row.workload_id, diff.spec), listening
+            )
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
@@ -394,14 +396,13 @@ def _command(context: Context, plan: Plan, sealer: Sealer) -> Deploy:
     )
 
 
-def _on_trial(services: Services, asked: Asked) -> Asked:
+def _on_trial(services: Services, asked: Asked, listening: set[str]) -> Asked:
     """Return a new version with how it is judged; a check that the old one fails too decides nothing."""
     cluster, spec = services.cluster, asked.spec
     row, records = cluster.workloads[asked.workload_id], cluster.latest(asked.workload_id).values()
     was_public, is_public = (bool(one.ports or one.domains) for one in (row.spec, spec))
-    has_listened = any(
-        cluster.listening.get(one.assignment_id) if was_public else services.network.ports_of(one)
-        for one in records
+    has_listened = asked.workload_id in listening or any(
+        cluster.listening.get(one.assignment_id) for one in records
     )
     has_listened |= row.rollout.port_check and row.rollout.active  # the version before a bad one did
     has_order = spec.together and spec.together.after

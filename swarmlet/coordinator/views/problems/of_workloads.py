@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
@@ -94,6 +94,9 @@ def of_workload(
     if trouble is None:
         return
     key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
+    is_partly_closed = any(record.assignment_id in cluster.closed_ports for record in present)
+    if is_partly_closed and trouble.cause.kind == CauseKind.NOT_LISTENING:
+        key = ClosedPorts.key_of(row.workload_id)
     has_restarted = any(record.restarts for record in present)  # each try has another time
     yield Symptom(
         key,

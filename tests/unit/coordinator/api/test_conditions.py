@@ -271,7 +271,9 @@ async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_
         for workload_id in (web, db):
             await observe(client, key := (await replicas(client, workload_id))[0], State.RUNNING)
         network.put_report(client.uids[0], NetworkReport(db))
-        checks = asyncio.create_task(PortChecks(state, network, None, lambda _: False, lambda _: None).run())
+        checks = asyncio.create_task(
+            PortChecks(state, network, None, lambda _: False, lambda _: None).run(client.parts.store)
+        )
         await client.parts.until(lambda: state.listening.get(key) is False)
         later(25)
         assert await summaries(client) == ["db cannot be reached"]
