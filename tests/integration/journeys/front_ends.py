@@ -39,8 +39,8 @@ def until_transferred(swarm: Swarm, begun: TransferList) -> None:
 def stop_app(swarm: Swarm, app: str, *, waits: bool) -> None:
     workloads = swarm.api.workloads
     ours = [one.workload_id for one in workloads.list().items if one.spec.app == app]
-    for one in map(workloads.get, ours):
-        swarm.workload(one.workload_id).stop() if waits else workloads.stop(one.workload_id)
+    for one in ours:
+        swarm.workload(one).stop() if waits else workloads.stop(one)
     while not all(is_over(workloads.get(one)) for one in ours):
         time.sleep(0.5)
 

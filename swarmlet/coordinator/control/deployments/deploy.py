@@ -213,8 +213,9 @@ async def enact(context: Context, plan: Plan) -> None:
             if row is not None and change in changes and (change is Change.UPDATE or finding):
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
-    await note(context, request.app, noted(Change.UPDATE))
-    listening = await context.services.check_ports([row.workload_id for row, _ in noted(Change.UPDATE)])
+    updated = [*noted(Change.UPDATE)]
+    await note(context, request.app, updated)
+    listening = await context.services.check_ports([row.workload_id for row, _ in updated])
     if _changes(diffs) or plan.steer or plan.released:
         sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
         command = _command(context, plan, sealer, listening)
