@@ -18,7 +18,7 @@ from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import ends_by_itself, keeps_running
 
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
@@ -122,7 +122,7 @@ def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[
     live, steady_s = _live(item), item.spec.update.healthy_for_s
     if item.spec.schedule or not item.update or item.update.phase is not Phase.SETTLED:
         return status
-    if item.succeeded and item.spec.ports:
+    if item.succeeded and keeps_running(item.spec):
         return status._replace(well_s=_BLOCKED_S)
     if any(replica.restarts for replica in live):
         return status._replace(said=f"{status.said}, after a restart", well_s=_RESTARTED * steady_s)
@@ -260,7 +260,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         only_tells = item.spec.health and item.spec.health.readiness.only_tells
         if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
             revert = f"stratoswarm update revert {item.name}  ends it now"
-            slow = "migrating data" if item.spec.volumes or item.spec.together else "starting slowly"
+            has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
+            slow = "migrating data" if has_data else "starting slowly"
             waits += f"; it may be {slow} and has until its deadline;  {revert}"
         return ChangeStatus(f"{runs}{watched}{waits}")
     if update.obstacle is Obstacle.IMAGE:
@@ -343,7 +344,9 @@ def _waits(item: WorkloadView) -> ChangeStatus | None:
         then = f"{item.reason}{wait.remedy_of(item)}"
         return ChangeStatus(f"waits for room and then begins by itself: {then}", End.THROUGH)
     if item.waits_for is WaitsFor.NODE:
-        return ChangeStatus(f"waits for a node that is away: {item.reason}")
+        said = f"waits for a node that is away: {item.reason}"
+        is_lost = any(one.node_state is NodeState.DOWN for one in item.assignments)
+        return ChangeStatus(said, End.HOMELESS, _PATIENCE_S[Obstacle.AWAY]) if is_lost else ChangeStatus(said)
     return ChangeStatus(f"fits no node: {item.reason}", End.HOMELESS)
 
 

@@ -28,9 +28,8 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.features import MAPS_ROOT, NETWORK, STREAMS
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, served_ports
+from swarmlet.model.workload import WorkloadSpec, keeps_running, served_ports
 
 #: The pause between two tries is a tenth of the time so far, within these seconds.
 _SHORTEST_S, _LONGEST_S, _LONGEST_METERED_S = 0.2, 10.0, 600.0
@@ -131,7 +130,7 @@ class PortChecks:
         if row is None or row.rollout.active:  # the version before a bad one counts
             return
         self._before.pop(workload_id, None)
-        if not _has_port(row.spec) or not is_service(row.spec) or len(served_ports(row.spec)) == 1:
+        if not _has_port(row.spec) or not keeps_running(row.spec) or len(served_ports(row.spec)) == 1:
             return
         records = self._cluster.latest(workload_id).values()
         if record := next((one for one in records if one.state is AssignmentState.RUNNING), None):
@@ -163,7 +162,7 @@ class PortChecks:
     def _is_server(self, record: AssignmentRecord) -> bool:
         """Return whether a replica should listen for as long as it runs. A task may take one connection."""
         spec = self._spec_of(record)
-        if not _has_port(spec) or spec.proxy or spec.mode is Mode.CRON or ends_by_itself(spec):
+        if not _has_port(spec) or spec.proxy or not keeps_running(spec):
             return False
         if spec.domains or served_ports(spec):
             return True
@@ -196,8 +195,7 @@ class PortChecks:
                 if len(known.open) == open_before and self._ports.get(key) is known:
                     break
             else:
-                longest_s = _LONGEST_METERED_S if self._is_metered(record.node_uid) else _LONGEST_S
-                await asyncio.sleep(min(max((clock() - began) / 10, _SHORTEST_S), longest_s))
+                await asyncio.sleep(_pause_s(clock() - began, is_metered=self._is_metered(record.node_uid)))
         self._followed.discard(key)
 
     def _is_judged(self, record: AssignmentRecord) -> bool:
@@ -240,7 +238,7 @@ class PortChecks:
                     self._turns,
                     self._open_stream(record.node_uid, PortTarget(record.assignment_id, port)) as stream,
                 ):
-                    if not (is_proxied and await _closes_at_once(stream)):
+                    if await _is_accepted(stream, is_proxied=is_proxied):
                         known.open.add(port)
             except (SwarmletError, OSError) as failure:
                 if not isinstance(failure, SwarmletError) or failure.code != Code.PORT_CLOSED:
@@ -268,17 +266,36 @@ def _has_port(spec: WorkloadSpec) -> bool:
     return bool(spec.ports or spec.domains or spec.port)
 
 
-async def _closes_at_once(stream: NodeStream) -> bool:
-    """Return whether a connection ends before any byte, as with a rootless engine when nothing listens."""
+def _pause_s(tried_s: float, *, is_metered: bool) -> float:
+    """Return the seconds until the next try of a port that has been closed for ``tried_s``."""
+    return min(max(tried_s / 10, _SHORTEST_S), _LONGEST_METERED_S if is_metered else _LONGEST_S)
+
+
+async def _is_accepted(stream: NodeStream, *, is_proxied: bool) -> bool:
+    """Return whether a connection reaches a program, and close it cleanly: programs log a reset as an error.
+
+    The proxy of a rootless engine accepts every connection, and closes it at once when nothing listens.
+    """
     here, there = socket.socketpair()
     with here, there:
         here.setblocking(False)  # noqa: FBT003 - the parameter has no name
         carrying = asyncio.ensure_future(stream.take_over(there))
         try:
-            async with asyncio.timeout(_CLOSES_S):
-                return not await asyncio.get_running_loop().sock_recv(here, 1)
-        except OSError as failure:
-            return not isinstance(failure, TimeoutError)
+            if is_proxied and await _is_closed(here):
+                return False
+            with contextlib.suppress(OSError):
+                here.shutdown(socket.SHUT_WR)
+            await asyncio.wait([carrying], timeout=_CLOSES_S)
+            return True
         finally:
             carrying.cancel()
             await asyncio.gather(carrying, return_exceptions=True)
+
+
+async def _is_closed(connection: socket.socket) -> bool:
+    """Return whether a connection ends at once, before any byte."""
+    try:
+        async with asyncio.timeout(_CLOSES_S):
+            return not await asyncio.get_running_loop().sock_recv(connection, 1)
+    except OSError as failure:
+        return not isinstance(failure, TimeoutError)

@@ -524,6 +524,11 @@ def ends_by_itself(spec: WorkloadSpec) -> bool:
     return spec.mode is Mode.BATCH or (spec.mode is None and spec.restart is not RestartPolicy.ALWAYS)
 
 
+def keeps_running(spec: WorkloadSpec) -> bool:
+    """Return whether a workload is neither a task nor scheduled: a service or a daemon."""
+    return spec.mode is not Mode.CRON and not ends_by_itself(spec)
+
+
 def longest_stop_s(specs: Iterable[WorkloadSpec]) -> float:
     """Return the most seconds that workloads take to stop: those that depend on others go first."""
     unique = {spec.name: spec for spec in specs}.values()

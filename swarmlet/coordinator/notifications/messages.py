@@ -62,7 +62,7 @@ def over(notice: Notice, ended_ms: int) -> Message:
 
 def closed(notice: Notice) -> Message:
     """Return the message that a problem has ended without a fix."""
-    return _message("info", f"Closed: {notice.summary}", ["It was not fixed, but removed or stopped."])
+    return _message("info", f"Closed: {notice.summary}", ["It was stopped, removed or replaced."])
 
 
 def trial(user: str) -> Message:

@@ -184,7 +184,9 @@ class _Trip:
 
     def _is_rolled_back(self) -> bool:
         update = self._home.workload("store").get("update") or {}
-        return update.get("failed") == 2 and update["phase"] == "settled"
+        # The replica of a lost node follows when that is back.
+        is_through = update.get("phase") == "settled" or update.get("obstacle") == "away"
+        return update.get("failed") == 2 and is_through
 
     def _stop(self, action: str) -> None:
         since = time.monotonic()

@@ -51,6 +51,18 @@ def test_an_unchanged_workload_on_a_node_that_is_down_is_no_success() -> None:
     assert (told.exit_code, told.next[:8]) == (6, "start pi")
 
 
+def test_nobody_waits_for_a_workload_that_only_its_lost_node_can_run() -> None:
+    waiting = {
+        "state": WorkloadState.PENDING,
+        "waits_for": WaitsFor.NODE,
+        "running": 0,
+        "reason": "pi is down",
+    }
+    lost = web(assignments=here(node_state=NodeState.DOWN, state=AssignmentState.LOST), **waiting)
+    assert change_status(change(Change.SCALE), lost).end is End.HOMELESS
+    assert change_status(change(), web(assignments=(), **waiting)).end is None
+
+
 def test_a_daemon_that_was_not_scheduled_yet_is_waited_for() -> None:
     daemon = msgspec.structs.replace(SPEC, mode=Mode.DAEMON)
     item = web(spec=daemon, state=WorkloadState.STARTING, wanted=0, running=0, assignments=())

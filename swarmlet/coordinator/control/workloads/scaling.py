@@ -211,8 +211,9 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
         if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
             detail = f"the agent on {node.name} ({node.version}) cannot run a schedule out of turn"
             raise invalid_request(detail, f"update swarmlet on {node.name}")
-        if record.state is AssignmentState.RUNNING and schedule.overlap is Overlap.SKIP:
-            detail = f"a run of {row.spec.name} goes on, and two never do at a time"
+        is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in HEARD_OF
+        if is_running and schedule.overlap is Overlap.SKIP:
+            detail = f"{row.spec.name} is running now, and its schedule allows only one run at a time"
             raise invalid_request(detail, f"stratoswarm logs -f {row.spec.name}")
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:

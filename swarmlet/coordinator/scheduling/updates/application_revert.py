@@ -24,12 +24,12 @@ from swarmlet.coordinator.store.work_commands import Adjust, Deploy, Steer
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Pulled
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import PROBATION_MS, Phase
 from swarmlet.model.spec import Condition
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pinned_image
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, keeps_running, pinned_image
 
 #: Most workloads that a reason names for one cause.
 _NAMED: Final = 8
@@ -141,12 +141,27 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
     if 2 * sum(bool(one.restarts) or one.state in ENDED_ITSELF for one in new) < min(row.wanted, len(new)):
         return None
     for record in new:
-        if record.state is AssignmentState.SUCCEEDED and row.spec.ports and not is_usual:
-            return Why(f"replica {record.replica} ended, and its ports lead nowhere")
+        if record.state is AssignmentState.SUCCEEDED and not is_usual:
+            if row.spec.ports:
+                return Why(f"replica {record.replica} ended, and its ports lead nowhere")
+            if _is_early(row, record, earlier):
+                stop = f"stratoswarm stop {shown_name(cluster, row.spec)}"
+                return Why(
+                    f"replica {record.replica} exited with code 0, though the version before kept running"
+                    f" (if it is meant to exit: {stop}, then deploy again)"
+                )
         if record.state is AssignmentState.FAILED or (record.restarts and (record.exit_code or not is_usual)):
             unproven = replace(row, rollout=replace(row.rollout, proven_ms=0))
             return failures.fault_of(unproven, observe(row), row.version)
     return None
+
+
+def _is_early(row: WorkloadRecord, ended: AssignmentRecord, earlier: Sequence[AssignmentRecord]) -> bool:
+    """Return whether a replica of a service has run for less time than one that the update stopped."""
+    ran_ms = ended.state_since_ms - ended.created_ms
+    return keeps_running(row.spec) and any(
+        row.rollout.deployed_ms - one.created_ms > ran_ms for one in earlier
+    )
 
 
 def _end_of(cluster: ClusterState, task: WorkloadRecord) -> Why:

@@ -119,6 +119,8 @@ def _view(
 def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[AffectedWorkload]) -> str:
     if main.summary and len(workloads) <= 1:
         return main.summary
+    if main.kind is ProblemKind.UPDATE_FAILED and main.workload and not main.cause.other:
+        workloads = [main.workload]  # the others were only rolled back with it
     names = [one.name for one in nodes or workloads]
     subject = f"{len(names)} devices" if len(nodes) > _NAMED else few(names, _NAMED)
     return _SENTENCES[main.kind][len(names) > 1].format(subject)

@@ -10,10 +10,13 @@ import pytest
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.store.commands import ReportObserved
+from swarmlet.coordinator.views.problems.causes import problems
+from swarmlet.coordinator.views.problems.symptoms import Symptom
 from swarmlet.link.network_messages import Names, NetworkReport
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
+from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Observation
@@ -262,6 +265,47 @@ async def test_a_service_that_runs_apart_is_rolled_back_when_it_keeps_exiting_af
             state.workloads[workload_id].rollout.reason
             == "soon after its update, replica 1 on pi: exit code 1"
         )
+
+
+@pytest.mark.parametrize(("ran_s", "version"), [(1, 1), (200, 2)])
+async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_ran_longer(
+    tmp_path, later, ran_s, version
+) -> None:
+    update = {"healthy_for_s": 0, "order": "start-first"}
+    worker = {**SERVICE, "name": "worker", "restart": "on-failure", "update": update}
+    async with cluster(tmp_path) as client:
+        state = client.parts.cluster
+        (workload_id,) = await deploy(client, worker)
+        await observe(client, (await replicas(client, workload_id))[0], State.RUNNING)
+        later(100)
+        await deploy(client, {**worker, "command": ["other"]})
+        (new,) = await replicas(client, workload_id, version=2)
+        await observe(client, new, State.RUNNING)
+        await client.parts.until(lambda: not state.workloads[workload_id].changing)
+        later(ran_s)
+        await observe(client, new, State.SUCCEEDED, exit_code=0)
+        await deploy(client, {**SERVICE, "name": "other"}, app="other")
+        await client.parts.until(lambda: state.workloads[workload_id].version == version)
+        assert await summaries(client) == ["The update of worker failed"] * (version == 1)
+
+
+def test_a_failed_update_names_the_service_that_caused_it() -> None:
+    causes = {"api": Cause(CauseKind.BLOCKED, fields={"name": "db"}), "db": Cause(CauseKind.EXITED)}
+    symptoms = [
+        Symptom(name, ProblemKind.UPDATE_FAILED, "shop", "", "", workload=AffectedWorkload(name, name, 1, 1))
+        for name in causes
+    ]
+    (problem,) = problems([one._replace(cause=causes[one.key]) for one in symptoms], [], {})
+    assert (problem.view.summary, len(problem.view.workloads)) == ("The update of db failed", 2)
+
+
+async def test_a_schedule_whose_node_went_down_in_a_run_can_be_triggered(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        await started(client, {**WORK, "name": "dump", "mode": "cron", "schedule": "* * * * *"})
+        _, refusal = await client.ask("POST", "/v1/workloads/dump/trigger", {})
+        assert "is running now" in refusal["error"]["what"]
+        await turn(client, client.uids, NodeState.DOWN)
+        assert (await client.ask("POST", "/v1/workloads/dump/trigger", {}))[0] == 200
 
 
 async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_path, later) -> None:
