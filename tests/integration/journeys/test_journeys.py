@@ -1,4 +1,4 @@
-"""Ten fixed journeys, and the proof ``journeys``, which takes a whole cover and tries its own rules."""
+"""Some fixed journeys, and the proof ``journeys``, which takes a whole cover and tries its own rules."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ FIXED = [
     "schedule,one-node,no-data,port,operator,library,exits-at-once,coordinator-restarted",
     "script,two-replicas,file,domain,local-admin,cli,never-listens,no-event",
     "setup,pinned,volume,name,operator,dashboard,turns-unhealthy,agent-killed",
+    "setup,one-node,volume,port,admin,cli,restore-folder,node-lost",
     "container,two-replicas,file,name,admin,kubectl,update,engine-restarted",
     "process,spread,volume,name,local-admin,cli,restore-folder,upgrade",
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",

@@ -17,7 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import Cause, CauseKind, Why
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase
 from swarmlet.model.workload import ends_by_itself
 
@@ -66,7 +66,16 @@ def is_untouched(cluster: ClusterState, row: WorkloadRecord) -> bool:
     if not is_unproven(row) or row.rollout.phase not in EXCHANGING or starts_first(row.spec):
         return False
     records = [*map(cluster.latest(row.workload_id).get, row.numbers)]
-    return bool(records) and all(one and is_live(one) and one.version != row.version for one in records)
+    return bool(records) and all(
+        one and one.version != row.version and _has_data(row, one) for one in records
+    )
+
+
+def _has_data(row: WorkloadRecord, record: AssignmentRecord) -> bool:
+    """Return whether a copy may still use its replica's data; a restore leaves one on a lost node behind."""
+    moved = row.rollout.moved.get(record.replica)
+    is_left_behind = moved is not None and moved.epoch >= record.epoch and moved.node_uid != record.node_uid
+    return is_live(record) and not is_left_behind
 
 
 def _pod_of(row: WorkloadRecord) -> str:
