@@ -116,7 +116,7 @@ async def _result(run: Run, check: HealthCheck) -> rules.Problem:
     output = LogBuffer(_OUTPUT_BYTES)
     async with asyncio.timeout(check.timeout_s):
         outcome = await run.try_inside(check.command, output)
-    return rules.command_wrong(outcome, output.data())
+    return rules.command_wrong(outcome, output.data(), is_cut=output.start > 0)
 
 
 async def _answer(run: Run, check: HealthCheck, port: int | None) -> str:

@@ -114,12 +114,15 @@ def http_wrong(first_line: bytes) -> str:
     return "" if 200 <= int(match[1]) < 400 else f"answered {int(match[1])}"
 
 
-def command_wrong(outcome: Exit, output: bytes) -> Problem:
-    """Return the problem of an ended command, with its last line of output; none with exit code 0."""
+def command_wrong(outcome: Exit, output: bytes, *, is_cut: bool = False) -> Problem:
+    """Return the problem of an ended command, with its last line of output; none with exit code 0.
+
+    Only a whole line is returned, because a part of a secret would not be recognized and hidden.
+    """
     if outcome.success:
         return Problem()
-    lines = [line for line in output.decode(errors="replace").splitlines() if line.strip()]
-    return Problem(f"ended with {describe(outcome)}", lines[-1].strip()[: 4 * _SHOWN] if lines else "")
+    lines = [line for line in output.decode(errors="replace").splitlines()[is_cut:] if line.strip()]
+    return Problem(f"ended with {describe(outcome)}", lines[-1].strip() if lines else "")
 
 
 def with_output(reason: str, output: str) -> tuple[str, Cause]:

@@ -33,6 +33,8 @@ from swarmlet.model.workload import WorkloadSpec, ends_by_itself, keeps_running,
 
 #: Most workloads that a reason names for one cause.
 _NAMED: Final = 8
+#: Milliseconds after which a program counts as one that keeps running: Compose files do not mark jobs.
+_LASTING_MS: Final = 300_000
 
 Observe = Callable[[WorkloadRecord], Now]
 
@@ -157,11 +159,9 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
 
 
 def _is_early(row: WorkloadRecord, ended: AssignmentRecord, earlier: Sequence[AssignmentRecord]) -> bool:
-    """Return whether a replica of a service has run for less time than one that the update stopped."""
-    ran_ms = ended.state_since_ms - ended.created_ms
-    return keeps_running(row.spec) and any(
-        row.rollout.deployed_ms - one.created_ms > ran_ms for one in earlier
-    )
+    """Return whether a service has exited early: the version before ran for long, and for longer than it."""
+    before_ms = max((row.rollout.deployed_ms - one.created_ms for one in earlier), default=0)
+    return keeps_running(row.spec) and before_ms > max(_LASTING_MS, ended.state_since_ms - ended.created_ms)
 
 
 def _end_of(cluster: ClusterState, task: WorkloadRecord) -> Why:

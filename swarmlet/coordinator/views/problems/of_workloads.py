@@ -71,7 +71,10 @@ def of_workload(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> Iterator[Symptom | Stranded]:
     """Yield the symptoms of a workload, unless somebody has stopped or replaced it."""
-    if row.stopping or status.state in _QUIET or is_replaced(cluster, row):
+    if row.stopping or is_replaced(cluster, row):
+        return
+    if status.state in _QUIET:  # the version that came back may have run to its end
+        yield from [_of_update(row, _affected(cluster, row, status))] if has_failed_update(row) else ()
         return
     workload = _affected(cluster, row, status)
     failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas

@@ -9,6 +9,7 @@ import pytest
 
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.port_checks import PortChecks
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store.commands import ReportObserved
 from swarmlet.coordinator.views.problems.causes import problems
 from swarmlet.coordinator.views.problems.symptoms import Symptom
@@ -267,9 +268,9 @@ async def test_a_service_that_runs_apart_is_rolled_back_when_it_keeps_exiting_af
         )
 
 
-@pytest.mark.parametrize(("ran_s", "version"), [(1, 1), (200, 2)])
+@pytest.mark.parametrize(("before_s", "ran_s", "version"), [(400, 1, 1), (400, 500, 2), (30, 1, 2)])
 async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_ran_longer(
-    tmp_path, later, ran_s, version
+    tmp_path, later, before_s, ran_s, version
 ) -> None:
     update = {"healthy_for_s": 0, "order": "start-first"}
     worker = {**SERVICE, "name": "worker", "restart": "on-failure", "update": update}
@@ -277,7 +278,7 @@ async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_
         state = client.parts.cluster
         (workload_id,) = await deploy(client, worker)
         await observe(client, (await replicas(client, workload_id))[0], State.RUNNING)
-        later(100)
+        later(before_s)
         await deploy(client, {**worker, "command": ["other"]})
         (new,) = await replicas(client, workload_id, version=2)
         await observe(client, new, State.RUNNING)
@@ -286,6 +287,11 @@ async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_
         await observe(client, new, State.SUCCEEDED, exit_code=0)
         await deploy(client, {**SERVICE, "name": "other"}, app="other")
         await client.parts.until(lambda: state.workloads[workload_id].version == version)
+        if version == 1:  # the problem outlasts a run of the version that came back
+            while (await client.ask("GET", "/v1/workloads/worker"))[1]["state"] != "succeeded":
+                for record in filter(is_live, [*state.latest(workload_id).values()]):
+                    end = State.STOPPED if record.stop else State.SUCCEEDED
+                    await observe(client, record.assignment_id, end, exit_code=0)
         assert await summaries(client) == ["The update of worker failed"] * (version == 1)
 
 

@@ -105,6 +105,8 @@ def test_no_path_says_more_than_a_path(path: str) -> None:
 
 def test_a_command_says_why_with_its_last_words() -> None:
     assert rules.command_wrong(Exit(code=0), b"fine\n") == ("", "")
+    assert rules.command_wrong(Exit(code=1), b"end of a secret\n", is_cut=True)[1] == ""
+    assert rules.command_wrong(Exit(code=1), b"s" * 1000)[1] == "s" * 1000
     assert rules.command_wrong(Exit(code=2), b"a\nno response\n\n") == (
         "ended with exit code 2",
         "no response",
