@@ -8,8 +8,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.spec import Mode
-from swarmlet.model.workload import ends_by_itself, main_port
+from swarmlet.model.workload import keeps_running, main_port
 
 
 class TargetKind(enum.Enum):
@@ -73,4 +72,4 @@ def workload_target(row: WorkloadRecord, of_engine: tuple[str, ...]) -> Target:
 
 def serves(row: WorkloadRecord) -> bool:
     """Return whether a workload is one that others connect to: it runs until it is stopped."""
-    return not (row.stopping or ends_by_itself(row.spec) or row.spec.mode is Mode.CRON)
+    return keeps_running(row.spec) and not row.stopping

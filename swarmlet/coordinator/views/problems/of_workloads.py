@@ -21,7 +21,7 @@ from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
-from swarmlet.model.workload import ends_by_itself, is_service
+from swarmlet.model.workload import ends_by_itself, is_service, keeps_running
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
 START_MS: Final = 300_000
@@ -73,13 +73,12 @@ def of_workload(
     """Yield the symptoms of a workload, unless somebody has stopped or replaced it."""
     if row.stopping or is_replaced(cluster, row):
         return
-    if status.state in _QUIET:  # the version that came back may have run to its end
-        yield from [_of_update(row, _affected(cluster, row, status))] if has_failed_update(row) else ()
-        return
     workload = _affected(cluster, row, status)
     failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas
-    if failed is not None:
+    if failed is not None:  # also after the version that came back has run to its end
         yield _of_update(row, workload)
+    if status.state in _QUIET:
+        return
     latest = cluster.latest(row.workload_id)
     current = [latest[number] for number in row.numbers if number in latest]
     away = {one.node_uid for one in current if one.state not in ENDED_ITSELF and _is_away(cluster, one)}
@@ -188,7 +187,7 @@ def _of_replicas(
 ) -> _Trouble | None:
     """Return the trouble of a workload with a replica that has failed, or is between two runs."""
     is_cron = row.spec.mode is Mode.CRON
-    is_down = not (status.running or ends_by_itself(row.spec) or is_cron)
+    is_down = keeps_running(row.spec) and not status.running
     if status.state is WorkloadState.FAILED:
         kind = ProblemKind.WORK_DOWN if is_down and present else ProblemKind.WORK_FAILED
         return _Trouble(kind, status.reason, _LOGS, status.cause)
