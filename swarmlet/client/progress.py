@@ -13,7 +13,7 @@ from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
-from swarmlet.model.membership import NodeState, start_or_remove
+from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
@@ -174,7 +174,7 @@ def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletE
 def _for_down_node(item: WorkloadView) -> str:
     """Return the advice for the first node with a replica that is down, if there is one."""
     nodes = (one.node for one in item.assignments if one.node_state is NodeState.DOWN)
-    return next(map(start_or_remove, nodes), "")
+    return next(map(start_or_recover if item.spec.volumes else start_or_remove, nodes), "")
 
 
 def why_waiting(update: UpdateView) -> str:
@@ -267,7 +267,9 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     if update.obstacle is Obstacle.IMAGE:
         return ChangeStatus(f"{runs}: {update.why}")
     patience_s = _PATIENCE_S[update.obstacle]
-    if update.obstacle is Obstacle.AWAY and (update.updated or update.phase is Phase.REVERTING):
+    if update.obstacle is Obstacle.AWAY and (
+        update.updated or (update.phase is Phase.REVERTING and item.running)
+    ):
         said = f"{runs}, and the others follow when their nodes are back: {update.why}"
         return ChangeStatus(said, End.THROUGH, patience_s)
     return ChangeStatus(f"{runs} and waits: {update.why}", End.WAITS, patience_s)

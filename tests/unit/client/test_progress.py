@@ -211,3 +211,12 @@ def test_a_version_that_went_back_with_another_leads_to_that_one() -> None:
     update = UpdateView(Phase.SETTLED, 1, 1, 1, 0, failed=2, reason="migrate failed: exit code 1")
     item, told = web(update=update, spec=msgspec.structs.replace(SPEC, app="shop")), change(Change.UPDATE, 2)
     assert failure(told, item, change_status(told, item)).next.startswith("stratoswarm why shop/migrate;")
+
+
+def test_a_rollback_after_which_nothing_runs_is_no_success() -> None:
+    update = UpdateView(
+        Phase.REVERTING, 1, 0, 1, 0, obstacle=Obstacle.AWAY, why="replica 0 is on pi, which is down"
+    )
+    item = web(assignments=here(node_state=NodeState.DOWN), running=0, update=update)
+    assert change_status(change(Change.UPDATE), item).end is End.WAITS
+    assert change_status(change(Change.UPDATE), msgspec.structs.replace(item, running=1)).end is End.THROUGH
