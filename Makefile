@@ -21,7 +21,7 @@ install: ## Install stratoswarm and swarmlet, without Docker: make install [PROC
 test: test-rust test-python ## The quick tests, Rust and Python, without root or a container engine
 
 test-all: setup $(if $(ONLY),,test-rust) ## All tests except the proofs (root): make test-all [ONLY="compose data"]
-	@eval "$$(scripts/kubectl.sh && scripts/caddy.sh)" && $(VENV)/python -m tests.tiers.run all $(ONLY)
+	@eval "$$(scripts/kubectl.sh && scripts/caddy.sh && scripts/restic.sh)" && $(VENV)/python -m tests.tiers.run all $(ONLY)
 
 test-rust: setup
 	cargo test --quiet --locked --workspace
@@ -46,7 +46,7 @@ site: setup ## Build the manual into build/site; a broken link fails it
 bench: ## Measure the programs and the image, with peers in the same run; writes docs/benchmarks.md
 	@SWARMLET_PROFILE=release scripts/setup.sh
 	@scripts/programs.sh here
-	$(VENV)/python -m tests.bench
+	eval "$$(scripts/restic.sh)" && $(VENV)/python -m tests.bench
 
 sim: setup ## Replay one simulation: make sim SEED=123
 	PYTHONHASHSEED=0 $(VENV)/python -m pytest -q tests/sim --seed $(or $(SEED),0)

@@ -46,6 +46,7 @@ nav:
       - Secrets: docs/secrets.md
       - Output, exec and cp: docs/inspecting.md
       - Application backups: docs/backups.md
+      - Off-site copies: docs/offsite.md
       - Python library: docs/library.md
       - Python functions: docs/functions.md
       - Dask: docs/dask.md

@@ -1003,6 +1003,21 @@ class Code:
         "the work runs where its newest data is, and no volume is half there",
         "stratoswarm ps  and  stratoswarm volume ls  show how far it came; the same command does what is left",
     )
+    TRANSFER_CANCELLED: Final = _entry(
+        "SWL-585", WorkError, Exit.FAILED,
+        "{name} was cancelled",
+        "no volume is half there", "run the same command again if you need it",
+    )
+    RECOVERY_INCOMPLETE: Final = _entry(
+        "SWL-565", WorkError, Exit.FAILED,
+        "{detail}",
+        "what was not recovered waits for {node}, and never starts on empty data", "{hint}",
+    )
+    OFFSITE_FAILED: Final = _entry(
+        "SWL-566", WorkError, Exit.FAILED,
+        "{detail}",
+        "the copies that are off site are unharmed", "{hint}",
+    )
     UPDATE_WAITS: Final = _entry(
         "SWL-588", WorkError, Exit.NO_NODE_FITS,
         "version {version} of {workload} waits: {reason}",

@@ -32,8 +32,8 @@ jobs:
       fail-fast: false
       matrix:
         proof:
-          [ports, restore, clouds, kubectl, openapi, install, release, network, journeys, low-data, programs, life, month,
-           page, packages, python, updates, cluster-update, boot, today, storm, storm-coordinators, explore, fuzz]
+          [ports, restore, clouds, kubectl, openapi, install, release, network, journeys, recovery, low-data, programs,
+           life, month, page, packages, python, updates, cluster-update, boot, today, storm, storm-coordinators, explore, fuzz]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -26,7 +26,7 @@ from swarmlet.system.installation import AS_SENDER
 _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
 #: The command that a group stands for when it is typed alone.
-_DEFAULT_COMMANDS = {"domains": "ls", "notify": "ls", "problems": "ls"}
+_DEFAULT_COMMANDS = {"domains": "ls", "notify": "ls", "offsite": "status", "problems": "ls"}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -119,6 +119,7 @@ def build() -> Parser:
     _domains(commands)
     _images(commands)
     _volumes(commands)
+    _offsite(commands)
     _secrets(commands)
     _templates(commands)
     _python(commands)
@@ -141,6 +142,13 @@ def build() -> Parser:
         "reach a port of a workload from this machine",
     )
     _admin(commands, "stop", "admin.workloads.inspect_stop.add_stop", "stop workloads")
+    _admin(commands, "start", "admin.workloads.start_rm.add_start", "start a stopped application again")
+    _admin(
+        commands,
+        "rm",
+        "admin.workloads.start_rm.add_rm",
+        "remove an application; its data stays unless you add --volumes",
+    )
     _admin(
         commands,
         "rebalance",
@@ -299,6 +307,19 @@ def _volumes(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(group, "rm", "admin.volumes.add_rm", "remove volumes that nothing uses, with all that is in them")
 
 
+def _offsite(commands: argparse._SubParsersAction[Parser]) -> None:
+    group = add_group(commands, "offsite", "keep encrypted copies of your backups somewhere else")
+    _admin(group, "status", "admin.offsite.add_status", "show the last copy; so does  offsite  alone")
+    _admin(
+        group,
+        "on",
+        "admin.offsite.add_on",
+        "copy a folder of backups to S3, SFTP or another target of restic",
+    )
+    _admin(group, "off", "admin.offsite.add_off", "stop copying; the copies stay")
+    _admin(group, "get", "admin.offsite.add_get", "bring a backup back into its folder")
+
+
 def _secrets(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "secret", "keep passwords and keys that workloads find as files")
     _admin(group, "set", "admin.secrets.add_set", "set a secret from a file, standard input or the terminal")
@@ -372,6 +393,12 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(group, "deny", "admin.pairing.add_deny", "refuse a device that waits for your approval")
     _admin(group, "rtt", "admin.nodes.add_rtt", "show the round trip between two nodes")
     _admin(group, "rm", "admin.nodes.add_rm", "remove nodes, whose certificates the cluster then refuses")
+    _admin(
+        group,
+        "recover",
+        "admin.node_recover.add_recover",
+        "restore the applications of a lost node from their backups",
+    )
     _admin(group, "allow", "admin.nodes.add_allow", "let blocked hardware join again")
     _admin(
         group,

@@ -9,6 +9,8 @@ from swarmlet.model.backups import (
     FetchRequest,
     FolderRestoreRequest,
     MoveRequest,
+    RecoverRequest,
+    RestoreOptions,
     RestoreRequest,
 )
 from swarmlet.model.coordinator_updates import ProgramRequest
@@ -18,6 +20,7 @@ from swarmlet.model.network_spec import Domain, PodNetwork, Proxy, Service, Serv
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.notifications import ReceiverRequest
 from swarmlet.model.objects import ObjectsRequest
+from swarmlet.model.offsite import DownloadRequest, OffsiteRequest
 from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.people import (
     ApiPortRequest,
@@ -100,6 +103,7 @@ __all__ = [
     "CredentialRequest",
     "DeployRequest",
     "Domain",
+    "DownloadRequest",
     "EnterRequest",
     "EventRequest",
     "ExecRequest",
@@ -130,6 +134,7 @@ __all__ = [
     "Network",
     "NodeUpdateRequest",
     "ObjectsRequest",
+    "OffsiteRequest",
     "OnFailure",
     "OnPartition",
     "OneOff",
@@ -153,10 +158,12 @@ __all__ = [
     "ReadmitRequest",
     "ReadyCheck",
     "ReceiverRequest",
+    "RecoverRequest",
     "Release",
     "RenameRequest",
     "Resources",
     "RestartPolicy",
+    "RestoreOptions",
     "RestoreRequest",
     "RevokeRequest",
     "RollbackRequest",

@@ -20,7 +20,7 @@ from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
 from swarmlet.errors import usage_error
-from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.views import EventView, NodeView
 from swarmlet.system.pip_commands import missing_extra
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
     from swarmlet.client.functions.pools import Pools
     from swarmlet.client.functions.results import Results
+    from swarmlet.model.backups import RecoveryView
 
 _Input = TypeVar("_Input")
 _Result = TypeVar("_Result")
@@ -282,6 +283,89 @@ class Swarm:
     ) -> DeploymentView:
         """Make a :meth:`plan`, and :meth:`apply` it."""
         return self.apply(self.plan(file, **options), wait=wait, timeout=timeout)
+
+    @checked
+    def start(self, app: str, *, wait: bool = True) -> DeploymentView:
+        """Start a stopped application again as it was deployed; with ``wait`` return once it runs."""
+        view = self.api.deployments.start(app)
+        self._until_running(view.items if wait else ())
+        return view
+
+    @checked
+    def remove(self, app: str, *, volumes: bool = False) -> None:
+        """Stop an application and remove it. Its data stays, unless ``volumes`` deletes that too."""
+        from swarmlet.client.app_removal import remove  # noqa: PLC0415 - rarely needed
+
+        remove(self.api, app, self._reporter, with_volumes=volumes)
+
+    @checked
+    def restore(  # noqa: PLR0913 - all but one are keywords
+        self,
+        backup: AnyPath,
+        /,
+        *,
+        folder: str = "",
+        node: str = "",
+        to: str = "",
+        only: Sequence[str] = (),
+        name: str | None = None,
+        replace: bool = False,
+        dry_run: bool = False,
+        wait: bool = True,
+    ) -> tuple[ChangeView, ...]:
+        """Restore an application from a backup, and return the changes of its workloads.
+
+        Progress goes to the log. ``KeyboardInterrupt`` cancels it until the data is put in place.
+
+        Args:
+            backup: A file of this machine; with ``folder`` its name there, or an application's for the last.
+            folder: The folder that a node lends.
+            node: That node, where several lend the folder.
+            to: The node for the volumes, even if a constraint names another.
+            only: Volumes to restore, as ``NAME`` or ``WORKLOAD/NAME``; the version that runs then stays.
+            name: Another name for the application.
+            replace: Whether data that is there may be destroyed.
+            dry_run: Whether to only check the backup and the options.
+            wait: Whether to wait until the application runs.
+        """
+        from swarmlet.client import restores  # noqa: PLC0415 - as above
+        from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions  # noqa: PLC0415 - as above
+
+        kind = partial(FolderRestoreRequest, folder=folder, node=node) if folder else RestoreOptions
+        volumes = (only,) if isinstance(only, str) else tuple(only)
+        options = kind(to=to, only=volumes, name=name, replace=replace, dry_run=dry_run)
+        changes = restores.restore(self.api, os.fspath(backup), options, self._reporter).changes
+        self._until_running(changes if wait else ())
+        return changes
+
+    @checked
+    def recover(
+        self, node: str, /, *, to: str = "", apps: Sequence[str] = (), folder: str = "", dry_run: bool = False
+    ) -> tuple[RecoveryView, ...]:
+        """Restore the applications of a lost node from their newest backups, and wait until they run.
+
+        The arguments are the options of ``stratoswarm nodes recover``. The result says what became of each
+        application: one without a backup is ``skipped``.
+
+        Raises:
+            WorkError: An application could not be restored, or does not run.
+        """
+        from swarmlet.client import restores, transfers  # noqa: PLC0415 - as above
+        from swarmlet.model.backups import RecoverRequest  # noqa: PLC0415 - as above
+
+        names = (apps,) if isinstance(apps, str) else tuple(apps)
+        request = RecoverRequest(to=to, apps=names, folder=folder, dry_run=dry_run)
+        done = transfers.succeeded(restores.recover(self.api, node, request, self._reporter))
+        self._until_running(done.changes)
+        return done.recovery
+
+    def _until_running(self, changes: Iterable[ChangeView]) -> None:
+        from swarmlet.client import rollout  # noqa: PLC0415 - as above
+
+        kept = [change for change in changes if change.change is not Change.GONE]
+        for result in rollout.follow(self.api, kept, self._reporter):
+            if result.failure is not None:
+                raise result.failure
 
     @checked
     def events(self) -> Iterator[EventView]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -27,6 +29,7 @@ from swarmlet.model.sizes import amount
 if TYPE_CHECKING:
     from swarmlet.transfer.channel import Channel
     from swarmlet.transfer.restore_sender import Source
+    from swarmlet.transfer.staging import Staging
 
 #: Seconds for which a transfer waits for a connection, between two tries, and between two lines of progress.
 _PATIENCE_S, _RETRY_S, _PROGRESS_S = 300.0, 1.0, 5.0
@@ -75,20 +78,40 @@ def converse(connect: Callable[[], Joined], reporter: Reporter, work: Callable[[
 
 
 def follow(api: Api, reporter: Reporter, job: TransferView, limit_s: float | None = None) -> TransferView:
-    """Say the stages of a job of the coordinator, and return it once it has ended well.
+    """Say the stages of a job of the coordinator, and return it once it has ended well. Ctrl+C cancels it.
 
     Raises:
         SwarmletError: Its failure; ``SWL-582``: the coordinator has restarted; ``SWL-579`` after ``limit_s``.
     """
-    said = [job.stage]
+    return succeeded(until_ended(api, reporter, job, limit_s))
+
+
+def succeeded(job: TransferView) -> TransferView:
+    """Return a job that has ended, or raise its failure."""
+    if job.code:
+        raise retold(job.code, job.fields)
+    return job
+
+
+def until_ended(
+    api: Api, reporter: Reporter, job: TransferView, limit_s: float | None = None, *, with_notes: bool = True
+) -> TransferView:
+    """Do as :func:`follow`, but also return a job that has failed."""
+    last, progress = replace(job, notes=()), Progress(job.stage, reporter)
 
     def fetch() -> TransferView:
+        nonlocal last, progress
         now = next((item for item in api.volumes.transfers().items if item.id == job.id), None)
         if now is None:
             raise error(Code.TRANSFER_FORGOTTEN, name=job.name)
-        if now.stage != said[-1] and not now.ended:
-            said.append(now.stage)
+        for note in now.notes[len(last.notes) :] if with_notes else ():
+            reporter.say(note)
+        if now.stage != last.stage and not now.ended:
             reporter.say(now.stage)
+            progress = Progress(now.stage, reporter)
+        elif now.size:
+            progress(now.done, now.size)
+        last = now
         return now
 
     def late(now: TransferView) -> SwarmletError:
@@ -97,13 +120,20 @@ def follow(api: Api, reporter: Reporter, job: TransferView, limit_s: float | Non
     try:
         ended = wait_until(fetch, lambda now: now.ended, timeout_s=limit_s, late=late, say=reporter.say)
     except KeyboardInterrupt:
-        reporter.say(f"{job.name} goes on without being watched")
+        reporter.say(
+            f"{job.name} {'is cancelled' if _cancel(api, last) else 'goes on without being watched'}"
+        )
         raise
     for warning in ended.warnings:
         reporter.warn(warning)
-    if ended.code:
-        raise retold(ended.code, ended.fields)
     return ended
+
+
+def _cancel(api: Api, job: TransferView) -> bool:
+    """Ask a job to end, and return whether it does."""
+    with contextlib.suppress(SwarmletError):
+        return job.can_cancel and not api.volumes.cancel(job.id).items[0].ended
+    return False
 
 
 def begin_move(api: Api, node: str, workload: str = "", replica: int | None = None) -> TransferView | None:
@@ -117,19 +147,14 @@ def begin_move(api: Api, node: str, workload: str = "", replica: int | None = No
         return None
 
 
-def plan_restore(
-    api: Api, request: RestoreRequest, over_data: str | Callable[[Mapping[str, str]], str]
-) -> RestorePlan:
-    """Return the nodes for a restore, or raise its refusal.
-
-    ``over_data`` is the advice if data is there, or makes it of the refusal's fields.
-    """
+def plan_restore(api: Api, request: RestoreRequest, over_data: str) -> RestorePlan:
+    """Return the nodes for a restore, or raise its refusal; ``over_data`` is the advice if data is there."""
     trial = replace(request, deployment=replace(request.deployment, dry_run=True))
     try:
         return api.volumes.restore_plan(trial)
     except SwarmletError as refusal:
         if refusal.code == Code.RESTORE_OVER_DATA:
-            refusal.fields["hint"] = over_data if isinstance(over_data, str) else over_data(refusal.fields)
+            refusal.fields["hint"] = over_data
         raise
 
 
@@ -137,9 +162,10 @@ def send_volumes(
     api: Api, reporter: Reporter, plan: RestorePlan, sources: Sequence[Source], *, ahead: bool = False
 ) -> None:
     """Send volumes to their nodes; with ``ahead`` only their content, as they are still in use."""
-    from swarmlet.transfer.restore_sender import by_node, send_sources  # noqa: PLC0415 - as above
+    from swarmlet.transfer.restore_sender import send_sources  # noqa: PLC0415 - as above
 
-    for node, on_node in by_node(plan, sources).items():
+    for node in dict.fromkeys(filter(None, (plan.nodes.get(source.tree.name) for source in sources))):
+        on_node = [source for source in sources if plan.nodes.get(source.tree.name) == node]
         connect, progress = partial(api.volumes.receive, node, plan.name), Progress(f"to {node}", reporter)
         converse(connect, reporter, partial(send_sources, on_node, progress, ahead=ahead))
 
@@ -148,3 +174,14 @@ def finish_restore(api: Api, reporter: Reporter, request: RestoreRequest, plan: 
     """Put the sent volumes in place and deploy; return the ended job, which has the changes."""
     (job,) = api.volumes.restore(replace(request, nodes=plan.nodes)).items
     return follow(api, reporter, job)
+
+
+def receive_into(staged: Staging, progress: Progress, channel: Channel) -> None:
+    """Store what a sender sends on this machine."""
+    from swarmlet.transfer.receiver import receive  # noqa: PLC0415 - as above
+    from swarmlet.transfer.staging import unwritable  # noqa: PLC0415 - as above
+
+    try:
+        receive(channel, staged, on_progress=progress)
+    except OSError as failure:
+        raise unwritable(os.path.dirname(staged.path), failure) from failure  # noqa: PTH120 - a text

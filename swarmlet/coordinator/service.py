@@ -100,6 +100,7 @@ from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address, is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
 from swarmlet.model.notes import HasNotes, Note
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.views import ClusterView
 from swarmlet.system.port_holders import Use, mark
 
@@ -130,6 +131,14 @@ class CoordinatorConfig(NamedTuple):
     program: OwnProgram = UNCHANGING
     rank: RestoreFencing | None = None
     notes: tuple[Note, ...] = ()
+
+
+async def _copy_offsite(services: Services) -> None:
+    """Start off-site copies until cancelled; their code is imported once they are turned on."""
+    await services.until(lambda: bool(services.cluster.names.of_app(OFFSITE_APP)))
+    from swarmlet.coordinator.control.offsite import loop  # noqa: PLC0415 - see above
+
+    await loop.run(services)
 
 
 class Ending(enum.Enum):
@@ -359,6 +368,7 @@ class Coordinator:
         yield from (module.run(services) for module in (leased, proxy_start, problems, pending_objects))
         if not self._is_trial:  # the nodes of the real cluster are not down
             yield notification_start.run(services)
+            yield _copy_offsite(services)  # two clusters must not prune one repository
 
     @contextlib.asynccontextmanager
     async def _api_port(self) -> AsyncIterator[ApiPort]:

@@ -9,7 +9,7 @@ import msgspec
 
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import TRIAL_S
-from swarmlet.model.volumes import Kept
+from swarmlet.model.volumes import Kept, Verified
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -197,7 +197,8 @@ class InstallTarget(StreamTarget, frozen=True, tag="install"):
     """Makes the received trees of ``source`` the volumes of ``owners``, all or none.
 
     Without owners the transfer is discarded. ``used_ms`` becomes the time of their last use. With ``exact``
-    the node refuses a copy that lacks anything. The answer is one :class:`Installed`, and then the end.
+    the node refuses a copy that lacks anything. ``backed_up_ms`` is the time of the backup that they come
+    from. The answer is one :class:`Installed`, and then the end.
     """
 
     name: str
@@ -205,6 +206,7 @@ class InstallTarget(StreamTarget, frozen=True, tag="install"):
     owners: tuple[Owner, ...] = ()
     used_ms: int = 0
     exact: bool = False
+    backed_up_ms: int = 0
 
 
 class Installed(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -217,7 +219,8 @@ class Installed(msgspec.Struct, frozen=True, omit_defaults=True):
 class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
     """Writes the received trees of ``sources`` as a backup, and keeps the last ``keep`` ones, or all.
 
-    The answer is one :class:`Written`, and then the end.
+    ``backed_up`` has the trees that had a backup before (``transfer/backup_folder.py``). The answer is one
+    :class:`Written`, and then the end.
     """
 
     name: str
@@ -225,14 +228,20 @@ class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
     sources: tuple[str, ...]
     made_ms: int
     keep: int = 0
+    backed_up: tuple[str, ...] | None = None
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True):
-    """A backup in a folder: its path, its bytes, and the names of the earlier ones that were deleted."""
+    """A backup in a folder, with the names of the earlier ones that were ``deleted`` or ``protected``.
+
+    Agents before 0.4.0 write backups that are not ``verified``.
+    """
 
     path: str
     size: int
     deleted: tuple[str, ...] = ()
+    protected: str = ""
+    verified: bool = False
 
 
 class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
@@ -240,6 +249,40 @@ class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
 
     name: str
     folder: str
+
+
+class SummaryPart(msgspec.Struct, frozen=True, tag="summary"):
+    """All of a backup except its volumes and uploads."""
+
+
+class UploadPart(msgspec.Struct, frozen=True, tag="upload"):
+    """A file or a part of a pushed image in a backup, from ``offset`` on."""
+
+    digest: str
+    offset: int
+
+
+class VolumesPart(msgspec.Struct, frozen=True, tag="volumes"):
+    """Some trees of a backup, each with the name under which it is sent."""
+
+    names: dict[str, str]
+
+
+BackupPart = SummaryPart | UploadPart | VolumesPart
+
+
+class BackupPartTarget(StreamTarget, frozen=True, tag="backup-part"):
+    """The sender of a part of a backup, which is named as in :class:`FetchTarget` and checked first."""
+
+    name: str
+    folder: str
+    part: BackupPart
+
+
+class ProgressTarget(StreamTarget, frozen=True, tag="progress"):
+    """How far the receiver or the check with this name is; the answer has the bytes so far, and of all."""
+
+    name: str
 
 
 class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
@@ -254,11 +297,20 @@ class MarkTarget(StreamTarget, frozen=True, tag="mark"):
     owners: tuple[Owner, ...]
     backed_up_ms: int = 0
     used_ms: int = 0
+    verified: Verified | None = None
 
 
 #: Targets that copy volumes.
 TransferTarget = (
-    ExportTarget | ReceiveTarget | InstallTarget | ArchiveTarget | FetchTarget | BackupsTarget | MarkTarget
+    ExportTarget
+    | ReceiveTarget
+    | InstallTarget
+    | ArchiveTarget
+    | FetchTarget
+    | BackupsTarget
+    | MarkTarget
+    | BackupPartTarget
+    | ProgressTarget
 )
 #: Targets in one replica, and those that concern all workloads of a node.
 ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 from typing import Annotated, Final
 
 import msgspec
@@ -14,16 +15,6 @@ from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, limits
 from swarmlet.model.workload import MOST_REPLICAS
 
-#: The tree of a backup that says how its application is deployed, and the files in it.
-APPLICATION: Final = "application"
-DEPLOYMENT: Final = "deployment.json"
-IMAGES: Final = "images.json"
-IDENTITIES: Final = "identities.json"
-CONTENT: Final = "content"
-#: The source of that tree; no node has this name.
-COORDINATOR: Final = "the coordinator"
-#: The source of the trees of a restore or a move.
-VOLUMES: Final = "volumes"
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
 INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
 
@@ -31,13 +22,14 @@ INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED
 class BackupPlan(View, frozen=True, kw_only=True):
     """The backup of the application ``name``: who sends its parts, and the time that it is named after.
 
-    ``warnings`` say what it will lack.
+    ``warnings`` say what it will lack. ``backed_up`` has the volumes that had a backup before.
     """
 
     name: str
     sources: tuple[str, ...]
     now_ms: int
     warnings: tuple[str, ...] = ()
+    backed_up: tuple[str, ...] | None = None
 
 
 class ExportRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,10 +38,11 @@ class ExportRequest(msgspec.Struct, frozen=True, kw_only=True):
     source: Name
 
 
-class BackedUpRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """``POST /v1/backups/{ref}/done``: the backup that began at ``made_ms`` is whole."""
+class BackedUpRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """``POST /v1/backups/{ref}/done``: the backup of ``made_ms`` is whole; ``verified`` if read back."""
 
     made_ms: Annotated[int, limits(ge=0, le=1 << 53)]
+    verified: bool = False
 
 
 class BackupRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,14 +63,73 @@ class FetchRequest(msgspec.Struct, frozen=True, kw_only=True):
     node: Annotated[Name, limits(flag="--node")] = ""
 
 
-class FolderRestoreRequest(FetchRequest, frozen=True, kw_only=True):
-    """``POST /v1/backups/{ref}/restore``: restore a backup of a lent folder, on the node ``to`` if named.
+class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The options of a restore; also ``POST /v1/restores/uploads/{name}``, which restores an uploaded backup.
 
-    Data that is there is refused, unless ``replace``.
+    Attributes:
+        to: The node for the volumes. It wins over constraints that name another node.
+        replace: Whether data that is there may be destroyed.
+        only: The volumes to restore, as ``NAME`` or ``WORKLOAD/NAME``; the version that runs then stays.
+        name: Another name for the application.
+        dry_run: Whether to only check the backup, and say what would go where.
     """
 
     to: Annotated[Name, limits(flag="--to")] = ""
     replace: Annotated[bool, limits(flag="--replace")] = False
+    only: Annotated[
+        tuple[Annotated[str, limits(max_length=255)], ...], limits(max_length=4096, flag="--only")
+    ] = ()
+    name: Annotated[str | None, limits(max_length=255, flag="--as")] = None
+    dry_run: Annotated[bool, limits(flag="--dry-run")] = False
+
+
+class FolderRestoreRequest(RestoreOptions, frozen=True, kw_only=True):
+    """``POST /v1/backups/{ref}/restore``: restore a backup in a ``folder``, which that ``node`` lends."""
+
+    folder: Annotated[Called, limits(flag="--folder")]
+    node: Annotated[Name, limits(flag="--node")] = ""
+
+
+class RecoverRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/nodes/{ref}/recover``: restore the applications of a lost node from their newest backups.
+
+    Attributes:
+        to: The node for them; by default the best one for each.
+        apps: The applications; by default all that are not stopped.
+        folder: One more folder in which to look for backups.
+        dry_run: Whether to only check the backups, and say what would happen.
+    """
+
+    to: Annotated[Name, limits(flag="--to")] = ""
+    apps: Annotated[tuple[Name, ...], limits(max_length=1000, flag="--app")] = ()
+    folder: Annotated[Name, limits(flag="--folder")] = ""
+    dry_run: Annotated[bool, limits(flag="--dry-run")] = False
+
+
+class RecoveryState(enum.StrEnum):
+    """How far the recovery of one application is."""
+
+    PLANNED = "planned"
+    SKIPPED = "skipped"  # it stays as it is; its notes say why
+    RECOVERED = "recovered"
+    FAILED = "failed"
+
+
+class RecoveryView(msgspec.Struct, frozen=True, kw_only=True):
+    """An application of a lost node: the node that it goes ``to``, and its ``backup`` if it has data."""
+
+    app: str
+    state: RecoveryState
+    to: str = ""
+    backup: str = ""
+    made_ms: int | None = None
+    notes: tuple[str, ...] = ()
+
+
+class UploadView(View, frozen=True, kw_only=True):
+    """The bytes of an uploaded backup that the coordinator has."""
+
+    held: int
 
 
 class BackupView(msgspec.Struct, frozen=True, kw_only=True):
@@ -112,7 +164,8 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     ``trees`` names each volume, as ``volumes/WORKLOAD/REPLICA/NAME``. A dry run of the ``deployment`` answers
     with the node for each; the request itself has that answer as ``nodes``. Data that is there is refused,
     unless ``replace``. With ``only``, the other volumes stay, and so does the version that is deployed.
-    ``identities`` tells of the workloads that ran by a tag alone which image that was.
+    ``identities`` tells of the workloads that ran by a tag alone which image that was. ``made_ms`` is the
+    time of the backup.
     """
 
     deployment: DeployRequest
@@ -124,23 +177,28 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     identities: (
         Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
     ) = UNSET
+    made_ms: Annotated[int, limits(ge=0, le=1 << 53)] | UnsetType = UNSET
 
 
 class RestorePlan(View, frozen=True, kw_only=True):
     """The name of the node for each tree of a restore, and the name of the transfer to these nodes.
 
-    A tree of a workload that runs on every node is left out if its node is not in this cluster.
+    A tree of a workload that runs on every node is left out if its node is not in this cluster. ``notes`` say
+    which constraints change.
     """
 
     name: str
     nodes: dict[str, str]
+    notes: tuple[str, ...] = ()
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     """A backup, restore or move that the coordinator carries out; it forgets them when it restarts.
 
     ``stage`` says what happens now, or what came of it. A failure has a ``code`` of the catalogue and its
-    ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks.
+    ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks, and
+    ``notes`` what a restore has decided. The stage has copied or read ``done`` of ``size`` bytes.
+    ``recovery`` has the applications of a lost node, and ``restored`` the name that a restore has deployed.
     """
 
     id: str
@@ -151,6 +209,12 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, str] = {}
     changes: tuple[ChangeView, ...] = ()
     warnings: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+    done: int = 0
+    size: int = 0
+    can_cancel: bool = False
+    restored: str = ""
+    recovery: tuple[RecoveryView, ...] = ()
 
 
 class TransferList(View, frozen=True, kw_only=True):

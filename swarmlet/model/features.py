@@ -105,6 +105,9 @@ EXACT_COPIES: Final = "exact-copies"
 #: Lists the backups in a lent folder.
 BACKUP_LISTS: Final = "backup-lists"
 
+#: Checks a backup in a lent folder and sends parts of it, and tells how far a copy is.
+BACKUP_PARTS: Final = "backup-parts"
+
 #: Fetches an image on request.
 FETCHES: Final = "fetches"
 
@@ -328,6 +331,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(TRANSFERS, "way to copy volumes", _none),
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
     Feature(BACKUP_LISTS, "way to list backups", _none),
+    Feature(BACKUP_PARTS, "way to check backups", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
     Feature(LISTINGS, "way to keep deployed files as they are on their disk", _has_listings),

@@ -56,3 +56,8 @@ def may_follow(before: NodeState, after: NodeState) -> bool:
 def start_or_remove(name: str) -> str:
     """Return the advice for something that waits for a node which is down."""
     return f"start {name} again; if it is lost, an administrator runs  stratoswarm nodes rm {name}"
+
+
+def start_or_recover(name: str) -> str:
+    """Return the advice for something that waits for its data on a node which is down."""
+    return f"start {name} again; if it is lost, an administrator runs  stratoswarm nodes recover {name}"

@@ -51,6 +51,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         dismissed_by: The user who has put it away, if anybody has.
         dismissed_ms: The time of that.
         cause: ``detail`` as data, for the problems of workloads.
+        recoverable: The names of those nodes that are down with data of applications.
     """
 
     problem_id: str
@@ -66,6 +67,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     dismissed_by: str = ""
     dismissed_ms: int | None = None
     cause: Cause = NO_CAUSE
+    recoverable: tuple[str, ...] = ()
 
 
 class ProblemList(View, frozen=True, kw_only=True):

@@ -43,6 +43,13 @@ class Obstacle(enum.StrEnum):
     AWAY = "away"  # the remaining replicas are on nodes that are down
 
 
+class Dropped(enum.StrEnum):
+    """Why a stopped workload is no part of its application any more, and does not start with it."""
+
+    PRUNED = "pruned"  # a deployment went on without it
+    REMOVED = "removed"  # the whole application was removed
+
+
 class Moved(msgspec.Struct, frozen=True, gc=False):
     """The node to which the volumes of a replica were copied, and the replica's last epoch before that."""
 
@@ -87,6 +94,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         image_check: Whether new copies have to pass the health check of their image.
         port_check: Whether new copies have to listen on their ports.
         cause: The cause of the failure in ``reason``.
+        dropped: Why the workload has left its application.
     """
 
     revision: int = 0
@@ -118,6 +126,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     image_check: bool = False
     port_check: bool = False
     cause: Cause | UnsetType = UNSET
+    dropped: Dropped | None = None
 
     @property
     def active(self) -> bool:

@@ -14,6 +14,8 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     node does not answer, ``size`` is from its last report. ``backed_up_ms`` is the time of its last backup.
     A volume that is ``lost`` is not on its node any more, or that node is no member. ``workload`` is unique
     in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
+    The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
+    on with one on another node.
     """
 
     name: str
@@ -29,6 +31,8 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     lost: bool = False
     app: str = ""
     service: str = ""
+    verified: bool = False
+    leftover: bool = False
 
 
 class VolumeList(View, frozen=True, kw_only=True):

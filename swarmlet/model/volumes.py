@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from swarmlet.errors import Code
 from swarmlet.model.names import is_node_name
@@ -27,6 +28,13 @@ LOST: Final = Code.VOLUME_LOST
 Key = tuple[str, int, str]
 
 
+class Verified(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A backup was read back; it is in a ``folder`` of the node with this uid, or on a user's machine."""
+
+    node_uid: str = ""
+    folder: str = ""
+
+
 class Kept(msgspec.Struct, frozen=True, gc=False):
     """A volume on a node.
 
@@ -38,6 +46,7 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
         size: Bytes in the volume at the node's last count.
         backed_up_ms: The time of its last backup, in Unix milliseconds; 0 without any.
         lost: Whether the volume is not on the node any more; the other fields are the last known ones.
+        verified: Where its last backup is, if that was read back after it was written.
     """
 
     workload: str
@@ -47,6 +56,7 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
     size: int = 0
     backed_up_ms: int = 0
     lost: bool = False
+    verified: Verified | UnsetType = UNSET
 
     @property
     def key(self) -> Key:
@@ -68,6 +78,7 @@ def plain(volumes: Iterable[Kept], now_ms: int) -> tuple[Kept, ...]:
             volume.size,
             min(volume.backed_up_ms, now_ms),
             volume.lost,
+            volume.verified and Verified(volume.verified.node_uid[:64], volume.verified.folder[:64]),
         )
         for volume in volumes
         if is_node_name(volume.workload) and volume.replica >= 0 and re.fullmatch(_NAME, volume.name)

@@ -1,7 +1,7 @@
 """Writes and checks the backup of an application: one tar archive, with one directory in it.
 
 That directory has ``backup.json`` first, then the trees that it names, and ``checksum`` last: the SHA-256 of
-all bytes before. An archive gets its name only when it is whole and on the disk.
+all bytes before. An archive gets its name only after it was read back from the disk, as a restore reads it.
 """
 
 from __future__ import annotations
@@ -9,22 +9,22 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
-import re
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import zip_longest
 from typing import IO, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.system import portable
 from swarmlet.system.private_files import sync
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
-from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
+from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree, digest_of
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.tar import BLOCK, END, DamagedError, Member, member_bytes, members
 from swarmlet.transfer.tree_reader import Item
@@ -71,16 +71,12 @@ def file_name(name: str, made_ms: int) -> str:
     return f"{name}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime(made_ms // 1000))}.tar"
 
 
-def staging_path(folder: str, name: str) -> str:
-    """Return the staging directory for a backup of an application into ``folder``."""
-    return os.path.join(folder, f".{name}.partial")  # noqa: PTH118 - a text
-
-
 def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str, made_ms: int) -> int:
     """Write what some senders listed as the archive ``path``, and discard the staging; return the size.
 
     Raises:
-        SwarmletError: As :meth:`Staging.contents` and :meth:`Contents.of`.
+        SwarmletError: As :meth:`Staging.contents` and :meth:`Contents.of`; ``SWL-576``: the file is not what
+            was sent when it is read back.
         OSError: The disk cannot be written.
     """
     trees = tuple(
@@ -97,6 +93,8 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
             file.flush()
             os.fsync(file.fileno())
             size = file.tell()
+        with staged.open(_UNFINISHED) as file:
+            _verify(file, path, staged.listing(sources))
         staged.rename(_UNFINISHED, os.path.abspath(path))  # noqa: PTH100 - links stay
     finally:
         staged.delete(_UNFINISHED)
@@ -121,17 +119,31 @@ def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
     return member_bytes(entry, manifest.name.encode(), [data])
 
 
-def prune(folder: str, name: str, keep: int, newest: str) -> list[str]:
-    """Delete all but the last ``keep`` backups of an application in a folder; return the deleted names.
+def _verify(file: IO[bytes], path: str, listing: Iterable[Tree | Entry]) -> None:
+    """Read a new backup as a restore does, and compare each file with the checksums of its sender."""
+    if hasattr(os, "posix_fadvise"):  # so that it comes from the disk, and not from memory
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    try:
+        fault = _difference(check_archive(file, path), listing)
+    except SwarmletError as failure:
+        fault = failure.fields.get("detail", failure.what)
+    if fault:
+        raise error(Code.TRANSFER_FAILED, detail=f"{path} was wrong when it was read back: {fault}")
 
-    The file ``newest`` stays, whatever the clock said when the others were made.
-    """
-    pattern = re.compile(rf"{re.escape(name)}-\d{{8}}T\d{{6}}Z\.tar")
-    earlier = sorted(file for file in os.listdir(folder) if pattern.fullmatch(file) and file != newest)  # noqa: PTH208
-    deleted = earlier[: max(0, len(earlier) + 1 - keep)]
-    for file in deleted:
-        os.unlink(os.path.join(folder, file))  # noqa: PTH108, PTH118 - a text
-    return deleted
+
+def _difference(backup: Archive, listing: Iterable[Tree | Entry]) -> str:
+    for tree, entries in trees_of(listing):
+        for sent, item in zip_longest(entries, backup.items(tree.name)):
+            if sent is None or item is None:
+                return f"{tree.name} has other files than its source"
+            chunks = b"".join(map(digest_of, item.content())) if item.content else b""
+            if _essence(sent) != _essence(replace(item.entry, chunks=chunks)):
+                return f"{os.fsdecode(sent.path)[-200:]!r} in {tree.name} differs from its source"
+    return ""
+
+
+def _essence(entry: Entry) -> tuple[object, ...]:
+    return entry.path, entry.kind, entry.size, entry.chunks, entry.holes or b"", entry.link
 
 
 # ---- reading
@@ -165,8 +177,12 @@ def _in_tree(entry: Entry, root: bytes) -> Entry | None:
     return replace(entry, path=entry.path[len(root) + 1 :], link=link)
 
 
-def check_archive(file: IO[bytes], path: str) -> Archive:
+def check_archive(
+    file: IO[bytes], path: str, on_progress: Callable[[int, int], None] = lambda _read, _size: None
+) -> Archive:
     """Read a whole backup, and return it if it is as it was written.
+
+    ``on_progress`` is called with the bytes that were read, and those of the file.
 
     Raises:
         SwarmletError: ``SWL-573``: it is no backup, cut off or altered; ``SWL-574``: its format is newer.
@@ -176,22 +192,22 @@ def check_archive(file: IO[bytes], path: str) -> Archive:
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail)
-    manifest, offset = _read_manifest(file.fileno(), path)
+    manifest, offset = read_manifest(file.fileno(), path)
     try:
         offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
     except DamagedError:
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is cut off or damaged") from None
     expected = portable.read_at(file.fileno(), 64, last.content_offset)
     rest = portable.read_at(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
-    if _sha256(file, last.offset).encode() != expected or rest.strip(b"\0"):
+    if _sha256(file, last.offset, on_progress).encode() != expected or rest.strip(b"\0"):
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
     if len(offsets) != len(manifest.trees):
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="a volume that it names is not in it")
     return Archive(file, manifest, offsets)
 
 
-def _read_manifest(file: int, path: str) -> tuple[Manifest, int]:
-    """Return the manifest, and the offset of the member behind it."""
+def read_manifest(file: int, path: str) -> tuple[Manifest, int]:
+    """Return the manifest, and the offset of the member behind it; raise as :func:`check_archive`."""
     with contextlib.suppress(DamagedError, msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         first = next(members(file))
         if first.entry.path.endswith(f"/{_MANIFEST}".encode()) and first.entry.size <= _MOST_MANIFEST:
@@ -221,8 +237,9 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
     return offsets, member
 
 
-def _sha256(file: IO[bytes], size: int) -> str:
+def _sha256(file: IO[bytes], size: int, on_progress: Callable[[int, int], None]) -> str:
     checksum = hashlib.sha256()
     for offset in range(0, size, CHUNK):
         checksum.update(portable.read_at(file.fileno(), min(CHUNK, size - offset), offset))
+        on_progress(offset, size)
     return checksum.hexdigest()

@@ -75,10 +75,14 @@ class Channel:
         Raises:
             SwarmletError: As :meth:`send`.
         """
-        if self._is_aborted:
-            raise interrupted()
+        self.check_aborted()
         if self._is_readable():
             self.expect(Failed)
+
+    def check_aborted(self) -> None:
+        """Raise ``SWL-570`` after :meth:`abort`."""
+        if self._is_aborted:
+            raise interrupted()
 
     def receive(self) -> AnyMessage:
         """Return the next message.

@@ -1,13 +1,11 @@
-"""Sends the volumes of a restore to the nodes that a plan has chosen."""
+"""Sends the volumes of a restore to a node."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
 from typing import NamedTuple
 
-from swarmlet.model.backups import VOLUMES, RestorePlan
-from swarmlet.transfer.archive import Archive, Listed
+from swarmlet.model.backup_layout import VOLUMES
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.sender import Sender
@@ -20,27 +18,6 @@ class Source(NamedTuple):
     tree: Tree
     size: int
     items: Callable[[], Iterable[Item]]
-
-    @classmethod
-    def of_backup(cls, backup: Archive, tree: Listed, name: str = "") -> Source:
-        """Return a volume of a backup, as the tree ``name`` if one is given."""
-        sent = Tree(name or tree.name, tree.in_engine, tree.held)
-        return cls(sent, tree.size, partial(backup.items, tree.name))
-
-
-def by_node(plan: RestorePlan, sources: Iterable[Source]) -> dict[str, list[Source]]:
-    """Return the volumes for each node by its name."""
-    found: dict[str, list[Source]] = {}
-    for source in sources:
-        if source.tree.name in plan.nodes:
-            found.setdefault(plan.nodes[source.tree.name], []).append(source)
-    return found
-
-
-def left_out(tree: str) -> str:
-    """Return the warning for a tree for which a plan has no node."""
-    _, workload, place, name = tree.split("/")
-    return f"{workload}/{name} is left out: this cluster has no node {place.removeprefix('on-')}"
 
 
 def send_sources(

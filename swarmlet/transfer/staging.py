@@ -11,14 +11,14 @@ import errno
 import os
 import struct
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import IO, Final
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.system import portable
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
-from swarmlet.transfer.messages import DIGEST, Entry, Have, Tree, digest_of, split
+from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, split
 
 #: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
 _SEGMENT_BYTES: Final = 16 * 1024 * 1024
@@ -27,6 +27,8 @@ _HEAD: Final = struct.Struct(f">{DIGEST}sI")
 _CHUNKS: Final = ".chunks"
 #: Seconds to wait for an interrupted transfer to end, and between two tries.
 _LOCK_S, _LOOK_S = 5.0, 0.05
+#: The file with the places of the chunks in the last backup (``basis.py``).
+BASIS_INDEX: Final = "basis"
 
 
 @contextlib.contextmanager
@@ -78,6 +80,26 @@ def _lock(folder: int | None, path: str, stack: contextlib.ExitStack) -> None:
         time.sleep(_LOOK_S)
 
 
+class Basis:
+    """The chunks in an earlier backup."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        #: The offset of each chunk times 2**32, plus its length.
+        self.places: dict[bytes, int] = {}
+
+    def add(self, digest: bytes, offset: int, length: int) -> None:
+        """Record the place of a chunk."""
+        self.places[digest] = offset << 32 | min(length, CHUNK)
+
+    def read(self, digest: bytes) -> bytes:
+        """Return what is now at the place of a chunk; nothing if that cannot be read."""
+        offset, length = divmod(self.places[digest], 1 << 32)
+        with contextlib.suppress(OSError, OverflowError):
+            return portable.read_at(self._file.fileno(), length, offset)
+        return b""
+
+
 class Staging:
     """The chunks and listings in one directory."""
 
@@ -90,6 +112,8 @@ class Staging:
         self._writing: IO[bytes] | None = None
         #: Bytes of all chunks.
         self.size = 0
+        #: Further chunks, which need not be sent.
+        self.basis: Basis | None = None
         names = (name.removesuffix(_CHUNKS) for name in self._names() if name.endswith(_CHUNKS))
         self._segments = sorted(int(name) for name in names if name.isdecimal())
         for segment in self._segments:
@@ -142,7 +166,11 @@ class Staging:
 
     def have(self) -> Have:
         """Return the digests of all chunks."""
-        return Have(b"".join(sorted(self._places)), exact=True)
+        return Have(b"".join(sorted({*self._places, *self._in_basis})), exact=True)
+
+    @property
+    def _in_basis(self) -> Collection[bytes]:
+        return self.basis.places if self.basis else ()
 
     def add(self, data: bytes) -> None:
         """Store a chunk, unless it is stored."""
@@ -198,9 +226,10 @@ class Staging:
             if isinstance(entry, Entry):
                 total += data_size(entry)
                 for digest in split(entry.chunks):
-                    if digest not in self._places:
+                    if digest in self._places:
+                        uses[self._places[digest] >> 32] += 1
+                    elif digest not in self._in_basis:
                         raise error(Code.TRANSFER_FAILED, detail="a part of a file is missing")
-                    uses[self._places[digest] >> 32] += 1
         return Contents(self, self._places, uses, frees=self.free < 2 * total + _SEGMENT_BYTES)
 
 
@@ -230,13 +259,22 @@ class Contents:
         """
         size, expected = 0, data_size(entry)
         for digest in split(entry.chunks):
-            data = self._read(digest)
+            data = self._read(digest) if digest in self._places else self._read_basis(digest)
             size += len(data)
             if size > expected:
                 break
             yield data
         if size != expected:
             raise error(Code.TRANSFER_FAILED, detail=f"{os.fsdecode(entry.path)} does not have its size")
+
+    def _read_basis(self, digest: bytes) -> bytes:
+        data = self._staged.basis.read(digest) if self._staged.basis else b""
+        if digest_of(data) != digest:
+            self._staged.delete(BASIS_INDEX)
+            raise error(
+                Code.TRANSFER_FAILED, detail="the last backup changed while the new one was made from it"
+            )
+        return data
 
     def _read(self, digest: bytes) -> bytes:
         segment, offset = divmod(self._places[digest], 1 << 32)

@@ -36,6 +36,7 @@ NAMES = (
     "rush",
     "placing",
     "streams",
+    "backups",
     "names",
     "pulls",
     "heartbeats",

@@ -51,7 +51,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         world.start_coordinator()
         world.device("worker", token=cluster.token(world))
         world.wait_state("worker", "ready")
-        ssh = stack.enter_context(_sshd(plan.directory / "ssh"))
+        ssh = stack.enter_context(sshd(plan.directory / "ssh"))
         yield _file(world, ssh, rounds, size)
         yield from _port(world, ssh, rounds, size)
 
@@ -156,7 +156,7 @@ def _file(world: World, ssh: list[str] | None, rounds: int, size: int) -> Figure
         note=f"medians; {spread(ours, 's')}; by way of the coordinator, its digest checked there and on the "
         "node; the peer: scp with its default cipher to the same disk",
     )
-    return _beside(figure, "scp", theirs, lambda ours, theirs: theirs / ours >= _FILE_BAR)
+    return beside(figure, "scp", theirs, lambda ours, theirs: theirs / ours >= _FILE_BAR)
 
 
 def _port(world: World, ssh: list[str] | None, rounds: int, size: int) -> Iterator[Figure]:
@@ -187,13 +187,13 @@ def _port(world: World, ssh: list[str] | None, rounds: int, size: int) -> Iterat
     figure = Figure(
         "port-forward, throughput", statistics.median(speeds), "MB/s", note=spread(speeds, "MB/s")
     )
-    yield _beside(figure, "ssh -L", [size / one / 1e6 for one in theirs[0]], None)
+    yield beside(figure, "ssh -L", [size / one / 1e6 for one in theirs[0]], None)
     figure = Figure("port-forward, until the first byte", statistics.median(first) * 1000, "ms",
                     note=f"a new connection each; {spread(first, 'ms', 1000)}")  # fmt: skip
-    yield _beside(figure, "ssh -L", [one * 1000 for one in theirs[1]], None)
+    yield beside(figure, "ssh -L", [one * 1000 for one in theirs[1]], None)
 
 
-def _beside(
+def beside(
     figure: Figure, peer: str, theirs: list[float], meets: Callable[[float, float], bool] | None
 ) -> Figure:
     if not theirs:
@@ -237,7 +237,7 @@ def _answers(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def _sshd(directory: Path) -> Iterator[list[str] | None]:
+def sshd(directory: Path) -> Iterator[list[str] | None]:
     """Run an sshd of our own on loopback; yield what begins an ``ssh`` to it."""
     program = os.environ.get("SSHD") or shutil.which("sshd", path="/usr/sbin:/usr/bin")
     if program is None:

@@ -27,7 +27,7 @@ SHELLS = {
     ("line", "expected"),
     [
         ("no", ["nodes", "notify"]),
-        ("nodes re", ["readmit", "rename"]),
+        ("nodes re", ["recover", "readmit", "rename"]),
         ("deploy --dr", ["--dry-run"]),
         ("ps --output j", ["json"]),
         ("ps -ao j", ["json"]),

@@ -36,6 +36,7 @@ STEPS = {
     "optimised": "SWARMLET_PROFILE=release scripts/setup.sh >&2",
     "base": 'docker image inspect "$BASE" &>/dev/null || tests/fixtures/programs/base.sh "$BASE" >&2',
     "caddy": "scripts/caddy.sh",
+    "restic": "scripts/restic.sh",
     "kubectl": "scripts/kubectl.sh",
     "helm": "scripts/kubectl.sh --helm-4",
     "schemathesis": "[ -x build/schemathesis/bin/st ] || { python3 -m venv build/schemathesis &&"
@@ -81,6 +82,12 @@ PROOFS = {
         ("busybox", "micromamba"),
         ("caddy", "kubectl"),
         around=_ENGINES,
+    ),
+    "recovery": Proof(
+        "PostgreSQL and MariaDB come back after the loss of their node, and after that of every machine",
+        (*_IMAGES, "micromamba", "nft", "ssh", "/usr/sbin/sshd"),
+        ("base", "restic"),
+        around=_ENGINES_WITH_BASE,
     ),
     "low-data": Proof("an idle node sends few bytes a day, with and without low-data mode", ("ip",)),
     "programs": Proof("databases and web servers keep their data through updates and power cuts", _IMAGES),

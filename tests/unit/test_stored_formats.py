@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from swarmlet.agent.voting.log import VOTES, Log
+from swarmlet.client.recovery_sheet import keys_in
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
@@ -44,6 +45,7 @@ from swarmlet.model.spec import Access, Port
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
+from swarmlet.transfer.backup_folder import prune
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
@@ -405,3 +407,16 @@ def test_workloads_keep_their_services_their_domains_and_being_the_proxy() -> No
     assert (domain.name, domain.path, domain.exact, domain.port) == ("shop.example.com", "/admin", True, 9000)
     assert (domain.visitors, domain.certificate, domain.upstream) == (("192.168.0.0/16",), "tls", "h2c")
     assert (proxy.proxy.authority, proxy.proxy.email) == ("https://ca.lan/dir", "ana@example.com")
+
+
+def test_the_files_of_off_site_copies_and_of_verified_backups_open(tmp_path: Path) -> None:
+    with tarfile.open(RELEASED / "offsite-1.tar.gz") as archive:
+        trees.unpack(archive, tmp_path)
+    keys = keys_in((tmp_path / "recovery.txt").read_text())
+    assert keys.variables["RESTIC_REPOSITORY"] == "s3:https://s3.example.com/home"
+    (wrapped,) = tmp_path.glob("swarmlet-cluster-*.tar")
+    (tmp_path / (later := "swarmlet-cluster-20990101T000000Z.tar")).touch()
+    assert prune(str(tmp_path), later, 1, None).deleted == ()
+    assert restore_backup(str(wrapped), tmp_path / "cluster", keys.passphrase.encode).manifest.cluster_id
+    about = msgspec.json.decode((tmp_path / "about").read_bytes(), type=About)
+    assert (about.backed_up_ms, about.verified.folder) == (1_798_000_000_000, "backups")

@@ -50,6 +50,8 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.emit(listed, args.output, table=table, names=lambda: [one.problem_id for one in listed.items])
     if not listed.items and args.output in {"table", "wide"}:
         render.say("all is well")
+    for name in (name for one in listed.items if args.output == "table" for name in one.recoverable[:3]):
+        render.say(f"next: if {name} will not come back:  stratoswarm nodes recover {name}")
     return Exit.DONE
 
 

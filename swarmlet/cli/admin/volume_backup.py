@@ -12,15 +12,15 @@ from swarmlet.cli.numbers import whole
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.transfers import Progress, converse, follow
-from swarmlet.errors import Exit, usage_error
+from swarmlet.client.transfers import Progress, converse, follow, receive_into
+from swarmlet.errors import Exit, SwarmletError, usage_error
+from swarmlet.model.backup_layout import protection_warning
 from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest
 from swarmlet.model.names import few
+from swarmlet.model.old_reasons import lacks_field
 from swarmlet.model.sizes import amount
-from swarmlet.transfer import archive
-from swarmlet.transfer.channel import Channel
-from swarmlet.transfer.receiver import receive
-from swarmlet.transfer.staging import Staging, staging, unwritable
+from swarmlet.transfer import archive, backup_folder
+from swarmlet.transfer.basis import backup_staging
 
 _COMPRESSED = frozenset({".gz", ".tgz", ".bz2", ".xz", ".zst", ".zip"})
 
@@ -61,7 +61,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return Exit.DONE
     plan = api.volumes.backup_plan(args.app)
     path = _path_of(args, plan)
-    with staging(archive.staging_path(str(path.parent), plan.name)) as staged:
+    with backup_staging(str(path.parent), plan.name) as staged:
         try:
             for source in plan.sources:
                 work = partial(receive_into, staged, Progress(f"from {source}", render))
@@ -70,23 +70,26 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             render.say(f"the same command goes on with what is in {staged.path}")
             raise
         size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
-        deleted = archive.prune(str(path.parent), plan.name, args.keep, path.name) if args.keep else []
+        deleted, protected = backup_folder.prune(str(path.parent), path.name, args.keep or 0, plan.backed_up)
     render.out(str(path))
-    render.say(f"backed up {plan.name} ({amount(size)}); the file holds its passwords too")
+    render.say(f"backed up {plan.name} ({amount(size)}, verified); the file holds its passwords too")
     for warning in plan.warnings:
         render.warn(warning)
+    if protected:
+        render.warn(protection_warning(protected))
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
-    api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms))
+    _record(api, args.app, plan.now_ms)
     return Exit.DONE
 
 
-def receive_into(staged: Staging, progress: Progress, channel: Channel) -> None:
-    """Store what a sender sends on this machine."""
+def _record(api: Api, app: str, made_ms: int) -> None:
     try:
-        receive(channel, staged, on_progress=progress)
-    except OSError as failure:
-        raise unwritable(str(Path(staged.path).parent), failure) from failure
+        api.volumes.record_backup(app, BackedUpRequest(made_ms=made_ms, verified=True))
+    except SwarmletError as refusal:
+        if not lacks_field(refusal.what):
+            raise
+        api.volumes.record_backup(app, BackedUpRequest(made_ms=made_ms))
 
 
 def _refuse_contradictions(args: argparse.Namespace) -> None:

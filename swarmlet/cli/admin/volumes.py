@@ -13,7 +13,9 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.model import proxy_workload
 from swarmlet.model.names import to_node_name
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.sizes import amount
 from swarmlet.model.volume_list import VolumeView
 
@@ -56,7 +58,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     def table(_wide: bool) -> tuple[list[str], list[list[str]]]:
         headers = ["NAME", "WORKLOAD", "REPLICA", "NODE", "SIZE", "LIMIT", "LAST USED", "LAST BACKUP"]
         has_apps = any(volume.app for volume in volumes.items)
-        return [*headers, *["APP"] * has_apps], [
+        return [*headers, *["APP"] * has_apps, "NOTE"], [
             [
                 volume.name,
                 volume.workload,
@@ -67,6 +69,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
                 "now" if volume.used_by else f"{age(max(0, now_ms - volume.used_ms))} ago",
                 f"{age(max(0, now_ms - volume.backed_up_ms))} ago" if volume.backed_up_ms else "never",
                 *[volume.app or "-"] * has_apps,
+                _note(volume),
             ]
             for volume in volumes.items
         ]
@@ -79,10 +82,21 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
         render.warn(f"{name} is not where it was")
         render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
+    for volume in (one for one in volumes.items if one.leftover and args.output in ("table", "wide")):
+        command = f"stratoswarm volume rm {_full_name(volume)} --node {volume.node}"
+        render.say(f"{volume.node} has an old copy of {_full_name(volume)}; to delete it:  {command}")
     if not volumes.items and args.output in ("table", "wide"):
         first = "no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE"
         render.say(f"{args.app} has no volumes; to see all: stratoswarm volume ls" if args.app else first)
     return Exit.DONE
+
+
+def _note(volume: VolumeView) -> str:
+    if volume.leftover:
+        return "leftover"
+    if volume.app in {OFFSITE_APP, proxy_workload.APP}:
+        return "-"
+    return "verified" if volume.verified else "not verified" if volume.backed_up_ms else "no backup"
 
 
 def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:

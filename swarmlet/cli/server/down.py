@@ -75,14 +75,18 @@ def _stop(directory: str) -> None:
 
 def _uninstall(directory: str, manager: Manager | None, containers: list[str], render: Renderer) -> Exit:
     """End what still runs, which may be nothing, and uninstall."""
+    from swarmlet.cli.server.engine_leftovers import leftovers  # noqa: PLC0415 - for this alone
     from swarmlet.cli.server.uninstall import uninstall  # noqa: PLC0415 - for this alone
 
     record = Record(directory)
     if record.keeper():
         record.stop()
     record.end_leftovers()
+    left = [*leftovers(directory)]  # first: the program's files are about to go
     uninstall(directory, manager, render)
-    if containers:
+    for line in left:
+        render.say(line)
+    if containers and not left:
         render.say(f"containers run on without it: {few(containers, _NAMED)}; to find them:  docker ps")
     return Exit.DONE
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from swarmlet.client.api.images import ImagesRoutes
     from swarmlet.client.api.nodes import NodesRoutes
     from swarmlet.client.api.objects import ObjectsRoutes
+    from swarmlet.client.api.offsite import OffsiteRoutes
     from swarmlet.client.api.receivers import ReceiversRoutes
     from swarmlet.client.api.secrets import SecretsRoutes
     from swarmlet.client.api.tokens import TokensRoutes
@@ -133,3 +134,10 @@ class Api(Transport):
         from swarmlet.client.api.users import UsersRoutes
 
         return UsersRoutes(self)
+
+    @cached_property
+    def offsite(self) -> OffsiteRoutes:
+        """The routes of the off-site copies of backups."""
+        from swarmlet.client.api.offsite import OffsiteRoutes
+
+        return OffsiteRoutes(self)

@@ -24,6 +24,14 @@ class DeploymentsRoutes(Routes):
         """Apply an application's workloads, or show what that would change."""
         return self._transport.change(DeploymentView, "POST", "/v1/deployments", request)
 
+    def start(self, app: str) -> DeploymentView:
+        """Start a stopped application again."""
+        return self._transport.change(DeploymentView, "POST", f"/v1/applications/{part(app)}/start")
+
+    def remove(self, app: str) -> DeploymentView:
+        """Stop an application and remove it; its volumes stay."""
+        return self._transport.change(DeploymentView, "DELETE", f"/v1/applications/{part(app)}")
+
     def dry_run(self, request: SubmitRequest) -> DeploymentView:
         """Return where a single workload would run."""
         return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)

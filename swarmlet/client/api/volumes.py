@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from swarmlet.client.transport import Joined, Routes, part
-from swarmlet.model.backups import BackupList, BackupPlan, RestorePlan, TransferList
+from swarmlet.client.transport import Joined, Routes, part, query_of
+from swarmlet.model.backups import BackupList, BackupPlan, RestorePlan, TransferList, UploadView
 from swarmlet.model.volume_list import VolumeList
 
 if TYPE_CHECKING:
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
         FetchRequest,
         FolderRestoreRequest,
         MoveRequest,
+        RecoverRequest,
+        RestoreOptions,
         RestoreRequest,
     )
 
@@ -66,7 +69,7 @@ class VolumesRoutes(Routes):
         return self._transport.get(BackupList, f"/v1/folders/{part(folder)}/backups", node=node)
 
     def restore_backup(self, name: str, request: FolderRestoreRequest) -> TransferList:
-        """Begin to restore a backup that lies in a lent folder; it passes through the coordinator's disk."""
+        """Begin to restore a backup that lies in a lent folder."""
         return self._transport.change(TransferList, "POST", f"/v1/backups/{part(name)}/restore", request)
 
     def restore_plan(self, request: RestoreRequest) -> RestorePlan:
@@ -80,3 +83,20 @@ class VolumesRoutes(Routes):
     def restore(self, request: RestoreRequest) -> TransferList:
         """Put the received volumes in place, and deploy."""
         return self._transport.change(TransferList, "POST", "/v1/restores", request)
+
+    def upload(self, name: str, data: Iterator[bytes], length: int, *, offset: int, size: int) -> UploadView:
+        """Upload ``length`` bytes of a backup of ``size`` bytes to the coordinator, from ``offset`` on."""
+        path = f"/v1/restores/uploads/{part(name)}"
+        return self._transport.send(UploadView, path, data, length, **query_of(offset=offset, size=size))
+
+    def restore_upload(self, name: str, options: RestoreOptions) -> TransferList:
+        """Begin to restore the uploaded backup."""
+        return self._transport.change(TransferList, "POST", f"/v1/restores/uploads/{part(name)}", options)
+
+    def recover(self, node: str, request: RecoverRequest) -> TransferList:
+        """Begin to restore the applications of a lost node."""
+        return self._transport.change(TransferList, "POST", f"/v1/nodes/{part(node)}/recover", request)
+
+    def cancel(self, transfer: str) -> TransferList:
+        """Ask a backup, a restore or a recovery to end."""
+        return self._transport.change(TransferList, "DELETE", f"/v1/transfers/{part(transfer)}")

@@ -23,6 +23,7 @@ _START_PODMAN = ("systemctl", "--user", "start", "podman.socket")
 _START_S = 30.0
 #: Seconds and bytes for a short answer of an engine.
 _ANSWER_S, _MOST_ANSWER = 10.0, 256 * 1024
+_MOST_LIST = 64 * 1024 * 1024
 #: The folder of named pipes on Windows, where a pipe stands for the socket.
 _PIPES = "//./pipe/"
 #: The socket of Docker Desktop on macOS, which links the usual one to it only if an administrator allows it.
@@ -135,12 +136,29 @@ def has_image(name: str) -> bool:
         return False
 
 
-def _get(path: str, target: str, timeout_s: float = _ANSWER_S) -> bytes | None:
+def labelled(path: str, label: str) -> dict[str, list[str]] | None:
+    """Return an engine's containers, networks and volumes with a label; ``None`` if it does not answer."""
+    query = "?all=1&filters=" + quote(msgspec.json.encode({"label": [label]}))
+    answers = [
+        _get(path, f"/{kind}{query}", most=_MOST_LIST) for kind in ("containers/json", "networks", "volumes")
+    ]
+    try:
+        containers, networks, volumes = (msgspec.json.decode(answer or b"") for answer in answers)
+        return {
+            "container": sorted(one["Names"][0].lstrip("/") for one in containers),
+            "network": sorted(one["Name"] for one in networks),
+            "volume": sorted(one["Name"] for one in volumes["Volumes"] or ()),
+        }
+    except (LookupError, TypeError, msgspec.DecodeError):
+        return None
+
+
+def _get(path: str, target: str, timeout_s: float = _ANSWER_S, most: int = _MOST_ANSWER) -> bytes | None:
     """Return the body of an engine's answer; ``None`` when it refuses or does not answer."""
     try:
         with contextlib.closing(connection_to(path, timeout_s)) as connection:
             connection.request("GET", target)
             with connection.getresponse() as answer:
-                return answer.read(_MOST_ANSWER) if answer.status == http.client.OK else None
+                return answer.read(most) if answer.status == http.client.OK else None
     except (OSError, http.client.HTTPException):
         return None

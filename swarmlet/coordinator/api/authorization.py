@@ -28,6 +28,7 @@ _ACTIONS: Final = {
     "volumes": "listing volumes",
     "backups": "a backup",
     "restores": "a restore",
+    "offsite": "managing off-site copies",
     "domains": "managing domains",
 }
 

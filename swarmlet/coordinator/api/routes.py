@@ -18,6 +18,7 @@ from swarmlet.coordinator.api.handlers import (
     deployments,
     namespaces,
     nodes,
+    offsite,
     prometheus,
     receivers,
     secrets,
@@ -40,9 +41,12 @@ from swarmlet.model.backups import (
     FetchRequest,
     FolderRestoreRequest,
     MoveRequest,
+    RecoverRequest,
+    RestoreOptions,
     RestorePlan,
     RestoreRequest,
     TransferList,
+    UploadView,
 )
 from swarmlet.model.brief_views import NodeRow, Page, TokenRow, WorkloadRow
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest
@@ -52,6 +56,7 @@ from swarmlet.model.folder_list import FolderList
 from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 from swarmlet.model.notifications import ReceiverList, ReceiverRequest, ReceiverView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
+from swarmlet.model.offsite import DownloadRequest, OffsiteRequest, OffsiteView
 from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
 from swarmlet.model.people import (
     ApiPortRequest,
@@ -306,6 +311,10 @@ ROUTES: tuple[Route, ...] = (
           "Show where a workload would run", DeploymentView, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deployments.apply,
           "Deploy the workloads of an application", DeploymentView, DeployRequest, part=True),
+    Route("POST", "/v1/applications/{name}/start", _OPERATOR, deployments.start,
+          "Start a stopped application again", DeploymentView, Nothing, part=True),
+    Route("DELETE", "/v1/applications/{name}", _OPERATOR, deployments.remove,
+          "Remove an application; its volumes stay", DeploymentView, Nothing, part=True),
     Route("POST", "/v1/deployments/translation", _OPERATOR, deployments.translate,
           "Turn a pasted file or docker run into a request", TranslationView, PastedFile,
           part=True),
@@ -365,6 +374,8 @@ ROUTES: tuple[Route, ...] = (
           "Remove a volume", VolumeList, Nothing),
     Route("GET", "/v1/transfers", _VIEWER, volumes.list_transfers,
           "List backups, restores and moves", TransferList),
+    Route("DELETE", "/v1/transfers/{name}", _ADMIN, volumes.cancel,
+          "Cancel a backup, a restore or a recovery", TransferList, Nothing),
     Route("POST", "/v1/moves", _OPERATOR, volumes.move,
           "Move work with its volumes", TransferList, MoveRequest),
     Route("GET", "/v1/backups/{ref}", _ADMIN, volumes.backup_plan,
@@ -381,6 +392,22 @@ ROUTES: tuple[Route, ...] = (
           "Restore a backup of a lent folder", TransferList, FolderRestoreRequest),
     Route("POST", "/v1/restores", _ADMIN, volumes.restore,
           "Plan or begin a restore", RestorePlan | TransferList, RestoreRequest),
+    Route("PUT", "/v1/restores/uploads/{name}", _ADMIN, volumes.upload,
+          "Upload a part of a backup", UploadView, bytes, query=("offset", "size")),
+    Route("POST", "/v1/restores/uploads/{name}", _ADMIN, volumes.restore_upload,
+          "Restore the uploaded backup", TransferList, RestoreOptions),
+    Route("POST", "/v1/nodes/{ref}/recover", _ADMIN, volumes.recover,
+          "Restore the applications of a lost node", TransferList, RecoverRequest),
+    Route("GET", "/v1/offsite", _ADMIN, offsite.status,
+          "Show where backups are copied off site", OffsiteView),
+    Route("POST", "/v1/offsite", _ADMIN, offsite.turn_on,
+          "Copy backups off site from now on", OffsiteView, OffsiteRequest),
+    Route("DELETE", "/v1/offsite", _ADMIN, offsite.turn_off,
+          "Stop copying backups off site", OffsiteView, Nothing),
+    Route("POST", "/v1/offsite/repository", _ADMIN, offsite.prepare,
+          "Create the task that opens or creates the repository", WorkloadView, OffsiteRequest),
+    Route("POST", "/v1/offsite/downloads", _ADMIN, offsite.download,
+          "Create the task that brings a backup back from off site", WorkloadView, DownloadRequest),
     Route("POST", "/v1/nodes/{ref}/transfers/{name}", _ADMIN, volumes.receive,
           "Send the volumes of a restore to a node", Upgrade, Nothing),
     Route("GET", "/v1/secrets", _ADMIN, secrets.listing,

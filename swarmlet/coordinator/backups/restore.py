@@ -25,6 +25,7 @@ from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.backups import archive_format
 from swarmlet.coordinator.backups.archive_format import Manifest, UnusableError
 from swarmlet.coordinator.backups.key_encryption import unseal
+from swarmlet.coordinator.backups.wrapping import unwrapped
 from swarmlet.coordinator.group.identity import be_alone, machine_name
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import sync
@@ -104,7 +105,7 @@ def restore_backup(
     # A link may point to a missing directory, as for a systemd unit with its own user.
     directory = directory.resolve()
     with _catalogue_errors(name, directory), _opened(name) as file:
-        archive = _Archive(file)
+        archive = _Archive(unwrapped(file))
         with _locked_directory(directory):
             unpacked = directory / _UNPACKED
             try:

@@ -165,8 +165,8 @@ async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool
     hint = f"stratoswarm nodes drain {row.name}  moves it away first"
     if row.state is not NodeState.READY:
         hint = (
-            f"{row.name} is {row.state}: start it and drain it, or first bring a backup to another node by"
-            "  stratoswarm volume restore FILE --to NODE --replace"
+            f"{row.name} is {row.state}: start it and drain it, or first restore its applications on other"
+            f" nodes:  stratoswarm nodes recover {row.name}"
         )
     await volumes.leave(context, row, hint, agreed=leave_volumes)
     await context.writer.apply(

@@ -15,11 +15,13 @@ from swarmlet.coordinator.control.workloads.published_ports import status_of, wh
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.store import dismissals
+from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.views.problems import of_workloads, symptoms
 from swarmlet.coordinator.views.problems.causes import Problem, problems
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
+from swarmlet.model.names import few
 from swarmlet.model.problems import ProblemKind, ProblemList
 
 logger = logging.getLogger(__name__)
@@ -107,11 +109,34 @@ async def survey(context: Context) -> Survey:
     """Look at all nodes, notes and workloads."""
     rows: list[NodeRow] = await (await nodes.listing(context, RequestedPage(), brief=True)).views()
     known = context.services.address()
-    found: list[_Found] = [_with_address(one, known) for row in rows for one in symptoms.of_node(row)]
+    found: list[_Found] = [
+        _with_address(_with_data(context, one), known) for row in rows for one in symptoms.of_node(row)
+    ]
     found += map(symptoms.of_note, await context.services.notes())
     found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return Survey([_as_dismissed(one, dismissed) for one in found] if dismissed else found, rows, dismissed)
+
+
+def _with_data(context: Context, one: symptoms.Symptom) -> symptoms.Symptom:
+    """Return the symptom of a node that is down with the applications whose data it has."""
+    cluster = context.services.cluster
+    node = cluster.nodes.get(one.node.node_uid) if one.node and one.kind is ProblemKind.NODES_DOWN else None
+    if node is None or not node.profile.volumes:
+        return one
+    from swarmlet.coordinator.transfers import node_data  # noqa: PLC0415 - rarely needed
+
+    found = node_data.with_data_on(cluster, node)
+    if not (apps := [app for app in found if app.application.name not in node_data.OWN_APPS]):
+        return one
+    states = [
+        f"{app.application.name} ({node_data.backup_state(node, app, context.now_ms())})" for app in apps
+    ]
+    who = "" if context.role is Role.ADMIN or context.actor == ACTOR else " an administrator runs"
+    step = f"{one.next_step}; if {node.name} will not come back{who}:  stratoswarm nodes recover {node.name}"
+    return one._replace(
+        detail=f"{node.name} has the data of {few(states, 10)}", next_step=step, has_data=True
+    )
 
 
 def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Symptom:
@@ -121,6 +146,7 @@ def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Sympto
     return one._replace(
         detail=f"the coordinator's address has changed from {known.previous} to {known.address}",
         next_step=f"on the node, set  SWARM_CLUSTER={known.address}  and restart the agent",
+        has_data=False,
     )
 
 

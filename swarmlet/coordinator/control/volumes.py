@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
+from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -160,6 +161,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         lost=kept.lost,
         app=app,
         service=service,
+        verified=bool(kept.verified),
+        leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
 
 

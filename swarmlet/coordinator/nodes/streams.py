@@ -23,6 +23,7 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
 from swarmlet.link.stream_targets import (
     AnyTarget,
+    BackupPartTarget,
     BackupsTarget,
     CommandTarget,
     ContentTarget,
@@ -31,6 +32,7 @@ from swarmlet.link.stream_targets import (
     ImageTarget,
     MetricsTarget,
     OutputsTarget,
+    ProgressTarget,
     TransferTarget,
     UpdateTarget,
     UsageTarget,
@@ -38,6 +40,7 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.features import (
     BACKUP_LISTS,
+    BACKUP_PARTS,
     COMMANDS,
     DATAGRAMS,
     FETCHES,
@@ -60,6 +63,7 @@ _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
     MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
     OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS), BackupsTarget: BACKUP_LISTS,
+    BackupPartTarget: BACKUP_PARTS, ProgressTarget: BACKUP_PARTS,
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]

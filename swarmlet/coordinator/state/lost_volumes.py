@@ -59,7 +59,7 @@ def losses(cluster: ClusterState) -> Iterator[Loss]:
     for key in sorted(key for keys in cluster.homes.lost().values() for key in keys):
         lost = {uid: volume for uid, volume in cluster.homes.copies(key).items() if volume.lost}
         found = {uid: Loss(uid, lost[uid]) for uid in lost if cluster.nodes[uid].state not in PAST}
-        if _is_of_daemon(cluster, key):
+        if is_of_daemon(cluster, key):
             heirs = {heir.node_uid for uid in lost for heir in _heirs(cluster, cluster.nodes[uid])}
             more = [_loss_on_node(cluster, key, uid) for uid in sorted(heirs)]
         else:
@@ -70,7 +70,7 @@ def losses(cluster: ClusterState) -> Iterator[Loss]:
 def outdated_with(cluster: ClusterState, node: NodeRecord, volume: Kept) -> list[str]:
     """Return the removed nodes whose copies of a volume are forgotten when that on ``node`` is removed."""
     copies = cluster.homes.copies(volume.key)
-    if _is_of_daemon(cluster, volume.key):
+    if is_of_daemon(cluster, volume.key):
         return [earlier.node_uid for earlier in predecessors(cluster, node) if earlier.node_uid in copies]
     past = (uid for uid in copies if cluster.nodes[uid].state in PAST)
     return [uid for uid in past if copies[uid].used_ms <= volume.used_ms]
@@ -122,7 +122,7 @@ def _loss_of_key(cluster: ClusterState, key: Key) -> Loss | None:
     """Return the lost copy of a volume, if no copy that is there is as new."""
     copies, present = cluster.homes.copies(key), _present(cluster, key)
     node_uid = max(copies.keys() - present.keys(), key=lambda uid: (copies[uid].used_ms, uid))
-    volume, record = copies[node_uid], _last_record(cluster, key)
+    volume, record = copies[node_uid], last_record(cluster, key)
     if record is not None and (record.node_uid in present or _has_left(cluster, record, volume)):
         return None
     # The clock of a node may be wrong; that of the placement is the cluster's own.
@@ -151,7 +151,7 @@ def _loss_on_node(cluster: ClusterState, key: Key, node_uid: str) -> Loss | None
     return None if last_uid is None else Loss(last_uid, copies[last_uid])
 
 
-def _last_record(cluster: ClusterState, key: Key) -> AssignmentRecord | None:
+def last_record(cluster: ClusterState, key: Key) -> AssignmentRecord | None:
     """Return the newest assignment of the replica that owns a volume, of any workload of its name."""
     records = (cluster.latest(workload_id).get(key[1]) for workload_id in cluster.names.named(key[0]))
     with_volumes = (
@@ -162,7 +162,8 @@ def _last_record(cluster: ClusterState, key: Key) -> AssignmentRecord | None:
     return max(with_volumes, key=lambda record: record.created_ms, default=None)
 
 
-def _is_of_daemon(cluster: ClusterState, key: Key) -> bool:
+def is_of_daemon(cluster: ClusterState, key: Key) -> bool:
+    """Return whether a volume belongs to a workload that has one on every node."""
     rows = map(cluster.workloads.__getitem__, cluster.names.named(key[0]))
     newest = max(rows, key=lambda row: row.created_ms, default=None)
     return newest is not None and newest.spec.mode is Mode.DAEMON

@@ -2,7 +2,8 @@
 
 Finished workloads are kept for a week, at most :data:`MOST_FINISHED` of them, and the last :data:`MOST_PAST`
 placements of every replica. A workload of an application is kept as long as nodes have its volumes: another
-application must not find them. One that keeps a path of a domain from other workloads stays too.
+application must not find them. A stopped application is kept until it is removed, so that it can start again.
+One that keeps a path of a domain from other workloads stays too.
 The audit log keeps all requests with their users for good.
 """
 
@@ -43,10 +44,11 @@ def spent(cluster: ClusterState, now_ms: int) -> Spent:
     """Return the data to delete now, at most :data:`AT_ONCE` of each kind."""
     owners = _owners_of_volumes(cluster) | _awaited(cluster) | holders_of_paths(cluster)
     finished = sorted((entry for entry in _finished(cluster) if entry[1] not in owners), reverse=True)
+    startable = _of_stopped_applications(cluster)
     expired = {
         workload_id
         for index, (since_ms, workload_id) in enumerate(finished)
-        if index >= MOST_FINISHED or now_ms - since_ms > KEPT_MS
+        if index >= MOST_FINISHED or (now_ms - since_ms > KEPT_MS and workload_id not in startable)
     }
     old_ids = (
         record.assignment_id
@@ -69,6 +71,21 @@ def _owners_of_volumes(cluster: ClusterState) -> set[str]:
         if newest is not None and newest.spec.app:
             owners.add(newest.workload_id)
     return owners
+
+
+def _of_stopped_applications(cluster: ClusterState) -> set[str]:
+    """Return the workloads of each application in which one was stopped, and has not left it."""
+    by_age = sorted(
+        (row for row in cluster.workloads.values() if row.spec.app), key=lambda row: row.created_ms
+    )
+    newest = {(row.spec.app, row.spec.own_name): row for row in by_age}
+    members = [row for row in newest.values() if not row.rollout.dropped]
+    running = {row.spec.app for row in members if not is_over(cluster, row)}
+    # In a namespace of Kubernetes that goes on, a stopped workload was deleted.
+    stopped = {
+        row.spec.app for row in members if row.stopping and not (row.spec.pod and row.spec.app in running)
+    }
+    return {row.workload_id for row in members if row.spec.app in stopped}
 
 
 def _awaited(cluster: ClusterState) -> set[str]:

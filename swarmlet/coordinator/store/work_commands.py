@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.store.command import Command
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.rollout import Rollout
+from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec
 
@@ -81,7 +81,7 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     """Change the workloads of an application as requested, all of them or none.
 
     ``steer`` changes the number of replicas, ``adjust`` parts that nodes do not get. Neither needs a new
-    version.
+    version. With ``dropped`` the stopped workloads leave the application.
     """
 
     app: str
@@ -90,6 +90,7 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     stop: tuple[str, ...] = ()
     steer: tuple[Steer, ...] = ()
     adjust: tuple[Adjust, ...] = ()
+    dropped: Dropped | msgspec.UnsetType = msgspec.UNSET
 
 
 class SteerWorkload(Command, frozen=True, kw_only=True, tag="steer-workload"):

@@ -35,7 +35,8 @@ def application_named(cluster: ClusterState, app: str) -> Application | None:
     newest = {row.spec.own_name: row for row in rows}.values()
     present = tuple(row for row in newest if not row.stopping)
     # Stopping an application leaves its ended tasks.
-    workloads = tuple(newest) if all(is_over(cluster, row) for row in present) else present
+    stopped = tuple(row for row in newest if not row.rollout.dropped) or tuple(newest)
+    workloads = stopped if all(is_over(cluster, row) for row in present) else present
     return Application(to_node_name(app) or "app", workloads) if app and workloads else None
 
 

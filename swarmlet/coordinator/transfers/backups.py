@@ -3,30 +3,32 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.application_lookup import Application, owners_by_node
+from swarmlet.coordinator.transfers.application_lookup import Application, owners_by_node, volumes_on
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
-from swarmlet.model.backups import COORDINATOR, BackupRequest, FetchRequest
+from swarmlet.model.backup_layout import COORDINATOR, protection_warning
+from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import BackupPolicy
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.volumes import key_of
+from swarmlet.model.volumes import Verified, key_of
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
 PATIENCE_S: Final = 300.0
@@ -100,6 +102,9 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
     from swarmlet.coordinator.transfers.description import description_of  # noqa: PLC0415 - rarely needed
 
     cluster = steps.cluster
+    if application.name == OFFSITE_APP:
+        detail = f"{application.name} has only a cache, and passwords that must be in no backup"
+        raise invalid_request(detail, "keep its recovery sheet instead")
     if reason := why_incomplete(
         cluster, ((row, number) for row in application.workloads for number in row.numbers)
     ):
@@ -134,14 +139,27 @@ def _commands(cluster: ClusterState, application: Application, node_uid: str) ->
     }
 
 
-async def mark_backed_up(steps: Steps, application: Application, made_ms: int) -> None:
+async def mark_backed_up(
+    steps: Steps, application: Application, made_ms: int, verified: Verified | None
+) -> None:
     """Tell the nodes that answer that their volumes of an application are in a whole backup."""
     for node_uid, owners in owners_by_node(steps.cluster, application).items():
         with contextlib.suppress(SwarmletError):
-            await steps.change_volumes(node_uid, MarkTarget(owners, made_ms))
+            await steps.change_volumes(node_uid, MarkTarget(owners, made_ms, verified=verified))
 
 
-def _lenders(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord]:
+def backed_up_trees(cluster: ClusterState, application: Application) -> tuple[str, ...]:
+    """Return the volumes of an application that have had a backup, as a backup names them."""
+    return tuple(
+        f"{owner.tree}/{volume.name}"
+        for node_uid, owners in owners_by_node(cluster, application).items()
+        for owner in owners
+        for volume in volumes_on(cluster.nodes[node_uid], [owner])
+        if volume.backed_up_ms
+    )
+
+
+def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord]:
     """Return the members that lend a folder; with a ``name``, only that one."""
     return [
         node
@@ -162,7 +180,7 @@ def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | Non
     """Return a sentence for each folder of scheduled backups that no node lends, or that several do."""
     warnings = []
     for folder, name in sorted({(one.folder, one.node) for one in policies if one and one.schedule}):
-        lenders = sorted(node.name for node in _lenders(cluster, folder, name))
+        lenders = sorted(node.name for node in lenders_of(cluster, folder, name))
         if not lenders:
             detail, hint = _not_lent(folder, name)
             warnings.append(f"{detail}, so the scheduled backups will fail: {hint}")
@@ -174,13 +192,15 @@ def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | Non
     return tuple(warnings)
 
 
-def lender_of(cluster: ClusterState, request: BackupRequest | FetchRequest) -> NodeRecord:
+def lender_of(
+    cluster: ClusterState, request: BackupRequest | FetchRequest | FolderRestoreRequest
+) -> NodeRecord:
     """Return the node that lends the folder for a backup.
 
     Raises:
         SwarmletError: ``SWL-608``: none does, or several do; ``SWL-576``: it cannot be reached now.
     """
-    lenders = _lenders(cluster, request.folder, request.node)
+    lenders = lenders_of(cluster, request.folder, request.node)
     if not lenders:
         raise invalid_request(*_not_lent(request.folder, request.node))
     if len(lenders) > 1:
@@ -198,16 +218,36 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         SwarmletError: No backup was written.
     """
     lender, sources = lender_of(steps.cluster, request), senders(steps, application)
-    await reserve_folder(steps, application.name, request.folder)
-    made_ms, receiver = steps.clock.wall_ms(), ReceiveTarget(application.name, request.folder)
-    job.warn(*backup_warnings(steps.cluster, application, lender))
+    cluster, made_ms = steps.cluster, steps.clock.wall_ms()
+    job.warn(*backup_warnings(cluster, application, lender))
+    backed_up = backed_up_trees(cluster, application)
+    archive = ArchiveTarget(
+        application.name, request.folder, tuple(sources), made_ms, request.keep, backed_up
+    )
+    with commands_sealed(cluster, application):
+        written = await write_into_folder(steps, sources, lender, archive, job)
+    with job.past_cancelling():
+        verified = Verified(lender.node_uid, request.folder) if written.verified else None
+        await mark_backed_up(steps, application, made_ms, verified)
+    if written.protected:
+        job.warn(protection_warning(written.protected))
+    if not written.verified:
+        job.warn(f"the backup is not verified: the agent on {lender.name} is too old to read it back")
+    deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
+    size = amount(written.size) + ", verified" * written.verified
+    job.report(f"wrote {written.path} on {lender.name} ({size}){deleted}")
+
+
+async def write_into_folder(
+    steps: Steps, sources: Mapping[str, Open], lender: NodeRecord, archive: ArchiveTarget, job: Job
+) -> Written:
+    """Copy from some senders to the node that lends a folder, and let it write the backup."""
+    await reserve_folder(steps, archive.name, archive.folder)
+    receiver = ReceiveTarget(archive.name, archive.folder)
     for source, sender in sources.items():
         job.report(f"copying the data on {source}" + ("" if source == lender.name else f" to {lender.name}"))
-        with commands_sealed(steps.cluster, application):
+        async with steps.watching(lender.node_uid, archive.name, job.progress):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
     job.report(f"writing the archive on {lender.name}")
-    archive = ArchiveTarget(application.name, request.folder, tuple(sources), made_ms, request.keep)
-    written = await steps.ask(lender.node_uid, archive, Written)
-    await mark_backed_up(steps, application, made_ms)
-    deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
-    job.report(f"wrote {written.path} on {lender.name} ({amount(written.size)}){deleted}")
+    with job.past_cancelling():
+        return await steps.ask(lender.node_uid, archive, Written)

@@ -16,7 +16,7 @@ from swarmlet.coordinator.transfers.images import images_of
 from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error
-from swarmlet.model.backups import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
+from swarmlet.model.backup_layout import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.workload import content_of, pushed_images
 from swarmlet.transfer.channel import Channel

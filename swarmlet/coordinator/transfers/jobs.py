@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backups import TransferView
 from swarmlet.model.digest import sha256_hex
 
@@ -22,15 +23,34 @@ logger = logging.getLogger(__name__)
 class Job:
     """One backup, restore or move; ``workloads`` are the names of those whose volumes it copies."""
 
-    def __init__(self, job_id: str, name: str, workloads: Iterable[str]) -> None:
+    def __init__(self, job_id: str, name: str, workloads: Iterable[str], *, can_cancel: bool) -> None:
         self.workloads = frozenset(workloads)
-        self.view = TransferView(id=job_id, name=name, stage="begins")
+        self.view = TransferView(id=job_id, name=name, stage="begins", can_cancel=can_cancel)
+        self.is_cancelled = False
 
     def report(self, stage: str) -> None:
         """Record what happens now."""
         if stage != self.view.stage:
             logger.info("%s: %s", self.view.name, stage)
-        self.view = replace(self.view, stage=stage)
+        self.view = replace(self.view, stage=stage, done=0, size=0)
+
+    def progress(self, done: int, size: int) -> None:
+        """Record how many bytes the stage has copied, of about ``size``."""
+        self.view = replace(self.view, done=done, size=max(done, size))
+
+    def note(self, text: str) -> None:
+        """Record a decision that the user should see."""
+        self.view = replace(self.view, notes=(*self.view.notes, text))
+
+    @contextlib.contextmanager
+    def past_cancelling(self) -> Iterator[None]:
+        """Refuse to cancel the job during a block, which changes data."""
+        before = self.view.can_cancel
+        self.view = replace(self.view, can_cancel=False)
+        try:
+            yield
+        finally:
+            self.view = replace(self.view, can_cancel=before)
 
     def warn(self, *warnings: str) -> None:
         """Record what the user has to know of the result."""
@@ -45,7 +65,7 @@ class Jobs:
     def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks
         self._jobs: dict[str, Job] = {}
-        self._running: set[asyncio.Task[None]] = set()
+        self._running: dict[str, asyncio.Task[None]] = {}
 
     def views(self) -> tuple[TransferView, ...]:
         """Return the running jobs and the last ended ones, the newest last."""
@@ -73,22 +93,52 @@ class Jobs:
         job.workloads |= names
 
     def start(
-        self, key: str, name: str, workloads: Iterable[str], work: Callable[[Job], Awaitable[None]]
+        self,
+        key: str,
+        name: str,
+        workloads: Iterable[str],
+        work: Callable[[Job], Awaitable[None]],
+        *,
+        can_cancel: bool = False,
     ) -> Job:
         """Begin a job for the request with the idempotency key ``key``, or raise as :meth:`refuse_busy`."""
-        job = Job(_id_of(key), name, workloads)
+        job = Job(_id_of(key), name, workloads, can_cancel=can_cancel)
         self.refuse_busy(job.workloads)
         for ended in [job_id for job_id, other in self._jobs.items() if other.view.ended][:-_REMEMBERED]:
             del self._jobs[ended]
         self._jobs[job.view.id] = job
-        task = self._tasks.create_task(_run(job, work))
-        self._running.add(task)
-        task.add_done_callback(self._running.discard)
+        task = self._running[job.view.id] = self._tasks.create_task(_run(job, work))
+        task.add_done_callback(lambda _: self._end(job))
         return job
+
+    def _end(self, job: Job) -> None:
+        del self._running[job.view.id]
+        if job.is_cancelled and not job.view.ended:
+            _record_end(job, error(Code.TRANSFER_CANCELLED, name=job.view.name))
+
+    def cancel(self, job_id: str) -> Job:
+        """Ask a job to end, unless it has.
+
+        Raises:
+            SwarmletError: ``SWL-608``: there is no such job, or it cannot be cancelled now.
+        """
+        if (job := self._jobs.get(job_id)) is None:
+            raise invalid_request(f"there is no transfer {job_id[:40]!r}", "GET /v1/transfers  lists them")
+        if not (job.view.ended or job.is_cancelled):
+            if not job.view.can_cancel:
+                detail = f"{job.view.name} cannot be cancelled now: {job.view.stage}"
+                raise invalid_request(detail, "wait until it has ended")
+            job.is_cancelled = self._running[job_id].cancel()
+        return job
+
+    async def ended(self, job: Job) -> None:
+        """Return when a job has ended."""
+        if task := self._running.get(job.view.id):
+            await asyncio.wait([task])
 
     def stop(self) -> None:
         """Cancel all jobs."""
-        for task in self._running:
+        for task in self._running.values():
             task.cancel()
 
 
@@ -102,7 +152,11 @@ async def _run(job: Job, work: Callable[[Job], Awaitable[None]]) -> None:
     except Exception as fault:
         logger.exception("%s failed", job.view.name)
         failure = error(Code.INTERNAL, detail=f"{type(fault).__name__} in {job.view.name}")
-    job.view = replace(job.view, ended=True)
+    _record_end(job, failure)
+
+
+def _record_end(job: Job, failure: SwarmletError | None) -> None:
+    job.view = replace(job.view, ended=True, can_cancel=False, done=0, size=0)
     if failure is not None:
         job.view = replace(job.view, stage=failure.what, code=failure.code, fields=failure.fields)
 

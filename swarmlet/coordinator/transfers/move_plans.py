@@ -20,7 +20,7 @@ from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import why_not_copied
-from swarmlet.model.membership import Availability
+from swarmlet.model.membership import Availability, NodeState, start_or_recover
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -130,12 +130,10 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
     if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
         return target
     volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"
-    raise error(
-        Code.VOLUME_LEFT_BEHIND,
-        node=unit.source.name,
-        volumes=volumes,
-        hint=f"it moves with its data once this is mended: {reason}",
-    )
+    hint = f"it moves with its data once this is mended: {reason}"
+    if unit.source.state is NodeState.DOWN:
+        hint = f"{unit.source.name} is down: {start_or_recover(unit.source.name)}"
+    raise error(Code.VOLUME_LEFT_BEHIND, node=unit.source.name, volumes=volumes, hint=hint)
 
 
 def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:

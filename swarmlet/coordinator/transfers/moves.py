@@ -29,7 +29,7 @@ from swarmlet.link.stream_targets import (
     ReceiveTarget,
     VolumesTarget,
 )
-from swarmlet.model.backups import VOLUMES
+from swarmlet.model.backup_layout import VOLUMES
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord
@@ -154,11 +154,12 @@ class Move:
                     await self._remove_volumes(target)
                 raise
             await steps.send_to(dict.fromkeys(self._followers(), target.node_uid))
-            backed_up_ms = min((volume.backed_up_ms for volume in self._volumes_on(source)), default=0)
+            oldest = min(self._volumes_on(source), key=lambda one: one.backed_up_ms, default=Kept("", 0, ""))
+            mark = MarkTarget(
+                unit.owners, oldest.backed_up_ms, steps.clock.wall_ms(), oldest.verified or None
+            )
             with contextlib.suppress(SwarmletError):  # until now the copy counted as one that nobody needs
-                await steps.change_volumes(
-                    target.node_uid, MarkTarget(unit.owners, backed_up_ms, steps.clock.wall_ms())
-                )
+                await steps.change_volumes(target.node_uid, mark)
 
     def _followers(self) -> list[Replica]:
         """Return the replicas that have volumes, or begin again; an ended task does neither."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.colocation import total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
@@ -19,6 +21,7 @@ from swarmlet.errors import Code, error, invalid_request
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
+from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
@@ -79,22 +82,26 @@ def refuse_present(
     fields = {"missing": " ".join(sorted(restored.keys() - {tree for tree, _, _ in present}))}
     if all(node.state is not NodeState.READY for _, _, node in present):
         _, volume, node = present[0]
-        to = _stand_in(cluster, pool, _group_of(specs, volume.key[:2]), node)
+        to = _name_of(stand_in(cluster, pool, group_of(specs, volume.key[:2]).values(), node))
         fields |= {"away": f"{node.name} is {node.state}", "to": to}
     raise error(Code.RESTORE_OVER_DATA, volumes=few(sorted(names), 5), hint="say so:  replace", **fields)
 
 
-def _stand_in(
-    cluster: ClusterState, pool: NodePool, group: Mapping[tuple[str, int], WorkloadSpec], away: NodeRecord
-) -> str:
-    """Return the name of a node for the work of one that is away; first one that joined under its name."""
-    namesakes = [
-        [f"name=={node.name}"]
-        for node in sorted(cluster.nodes.values(), key=lambda node: node.name, reverse=True)
-        if re.fullmatch(rf"{re.escape(away.name)}-\d+", node.name)
-    ]
-    found = (choose_node(cluster, pool, group.values(), one) for one in (*namesakes, [f"name!={away.name}"]))
-    return next((node.name for node in found if not isinstance(node, str)), "NODE")
+def stand_in(
+    cluster: ClusterState, pool: NodePool, specs: Iterable[WorkloadSpec], away: NodeRecord
+) -> NodeRecord | str:
+    """Return a node for the work of one that is away, its namesake first; or why none fits."""
+    free = [replace(spec, constraints=without_pins(spec.constraints)) for spec in specs]
+    for node in sorted(cluster.nodes.values(), key=lambda node: node.name, reverse=True):
+        if node.node_uid != away.node_uid and re.fullmatch(rf"{re.escape(away.name)}(-\d+)?", node.name):
+            found = choose_node(cluster, pool, free, [f"name=={node.name}"])
+            if not isinstance(found, str):
+                return found
+    return choose_node(cluster, pool, free, [f"id!={away.node_uid}"])
+
+
+def _name_of(node: NodeRecord | str) -> str:
+    return "NODE" if isinstance(node, str) else node.name
 
 
 def _may_be_on(owner: Owner, node: NodeRecord) -> bool:
@@ -123,14 +130,13 @@ def nodes_for(
             nodes |= {tree: members[place]} if place in members else {}
             continue
         if key not in chosen:
-            group = _group_of(specs, key)
+            group = group_of(specs, key)
             chosen |= dict.fromkeys(group, _node_for(cluster, pool, group, wanted))
         nodes[tree] = chosen[key]
     for tree, node in nodes.items():
         if reason := why_unreachable(cluster, node):
-            to = _stand_in(
-                cluster, pool, _group_of(specs, (restored[tree].workload, restored[tree].replica)), node
-            )
+            group = group_of(specs, (restored[tree].workload, restored[tree].replica))
+            to = _name_of(stand_in(cluster, pool, group.values(), node))
             raise error(Code.TRANSFER_FAILED, detail=f"{reason};  --to {to}  restores on another node")
     return nodes
 
@@ -151,7 +157,7 @@ def refuse_parting(
         owner = restored[tree]
         if owner.tree.rpartition("/")[2].startswith(ON):
             continue
-        group = _group_of(specs, (owner.workload, owner.replica))
+        group = group_of(specs, (owner.workload, owner.replica))
         staying = {
             volume.key: other.name
             for other in sorted(cluster.nodes.values(), key=lambda other: other.node_uid == node.node_uid)
@@ -164,7 +170,7 @@ def refuse_parting(
                 raise invalid_request(detail, "leave out  --to,  or restore all volumes, without  --only")
 
 
-def _group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:
+def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:
     """Return a replica with those that have to be on its node."""
     own = next(spec for spec in specs if spec.name == key[0])
     return {key: own} | {
@@ -175,15 +181,21 @@ def _group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple
     }
 
 
+def home_for(cluster: ClusterState, replicas: Iterable[tuple[str, int]]) -> NodeRecord | None:
+    """Return the member that has the newest data of some replicas, by their workloads' names."""
+    uses = [(used_ms, uid) for key in replicas for uid, used_ms in cluster.homes.last_used(*key).items()]
+    home = cluster.nodes[max(uses)[1]] if uses else None
+    return None if home is None or home.state in PAST else home
+
+
 def _node_for(
     cluster: ClusterState,
     pool: NodePool,
     group: Mapping[tuple[str, int], WorkloadSpec],
     wanted: NodeRecord | None,
 ) -> NodeRecord:
-    uses = [(used_ms, uid) for key in group for uid, used_ms in cluster.homes.last_used(*key).items()]
-    home = cluster.nodes[max(uses)[1]] if uses else None
-    if home is not None and home.state not in PAST and wanted in (None, home):
+    home = home_for(cluster, group)
+    if home is not None and wanted in (None, home):
         return home
     node = choose_node(cluster, pool, group.values(), [] if wanted is None else [f"name=={wanted.name}"])
     if isinstance(node, str):
@@ -192,6 +204,10 @@ def _node_for(
         if wanted is not None and (conflict := unmet(demand.constraints, wanted)):
             detail = f"the constraints in the backup keep {names} off {wanted.name}: {conflict.reason}"
             raise invalid_request(detail, "restore it to a node that meets them")
+        if any(pin_of(spec) for spec in group.values()) and wanted is None:
+            raise invalid_request(
+                f"no node can take {names}: {node}", "--to NODE  restores it on another node"
+            )
         advice = remedy(cluster, demand) or last_resort(cluster, demand)
         raise invalid_request(f"no node can take {names}: {node}", advice)
     return node

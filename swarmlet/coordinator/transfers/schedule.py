@@ -10,7 +10,7 @@ import asyncio
 import shutil
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarmlet.clock import spoken
 from swarmlet.coordinator.host.time_zones import shifts_of
@@ -30,6 +30,9 @@ from swarmlet.model.cron import next_run
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
 from swarmlet.model.spec import BackupPolicy, Schedule
+
+if TYPE_CHECKING:
+    from swarmlet.coordinator.transfers.backup_upload import BackupUpload
 
 #: Seconds between two looks at the schedules.
 LOOK_S: Final = 20.0
@@ -78,6 +81,10 @@ class Transfers:
         #: The directory for a backup that passes through the coordinator.
         self.scratch = scratch
         self.jobs = Jobs(tasks)
+        #: The backup that a browser has uploaded, once one has.
+        self.upload: BackupUpload | None = None
+        #: The last backup of the cluster for the off-site copies, if it has failed.
+        self.failed_cluster_backup: Note | None = None
         self._tries: dict[str, _Try] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
         self._due: dict[str, int] = {}
@@ -89,8 +96,12 @@ class Transfers:
             while True:
                 await asyncio.sleep(LOOK_S)
                 self.look()
+                if self.upload:
+                    self.upload.drop_if_abandoned()
         finally:
             self.jobs.stop()
+            if self.upload:
+                self.upload.drop()
 
     async def clear_scratch(self) -> None:
         """Delete what a restore has stored on the coordinator's disk."""
@@ -128,13 +139,24 @@ class Transfers:
         work = partial(back_up, self.steps, application, request)
         workloads = (row.spec.name for row in application.workloads)
         try:
-            job = self.jobs.start(f"{name} {now_ms}", f"the backup of {name}", workloads, work)
+            job = self.jobs.start(
+                f"{name} {now_ms}", f"the backup of {name}", workloads, work, can_cancel=True
+            )
         except SwarmletError:
             return False
         last = self._tries.get(name)
         failure = last.failure if last and last.job.view.code else ""
         self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure)
         return True
+
+    @property
+    def is_backing_up(self) -> bool:
+        """Whether scheduled backups run or wait for their first try, and have not been due for long."""
+        now_s = self.steps.clock.wall_ms() // 1000
+        waiting = (
+            name for name in self._due if name not in self._tries or not self._tries[name].job.view.ended
+        )
+        return any(now_s - self._due[name] < OVERDUE_S for name in waiting)
 
     def notes(self) -> tuple[Note, ...]:
         """Return a note for each application whose scheduled backup has failed or is overdue."""
@@ -147,4 +169,5 @@ class Transfers:
                 is_running = name in self._tries and not self._tries[name].job.view.ended
                 why = "it still runs" if is_running else "it waits for another copy of volumes"
                 notes.append(Note(key, f"{subject} is {spoken(now_s - since_s)} overdue", why))
+        notes += filter(None, [self.failed_cluster_backup])
         return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)

@@ -17,6 +17,7 @@ from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.old_copies import without_late_uses
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
@@ -24,9 +25,16 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.node_copy import Open
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.node_stream import read_answer
-from swarmlet.link.stream_targets import AnyTarget, Installed, ReceiveTarget
+from swarmlet.link.stream_targets import (
+    AnyTarget,
+    Installed,
+    InstallTarget,
+    MarkTarget,
+    ProgressTarget,
+    ReceiveTarget,
+)
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
 from swarmlet.model.workload import longest_stop_s
@@ -35,6 +43,8 @@ from swarmlet.model.workload import longest_stop_s
 _LOOK_S: Final = 0.05
 #: Seconds beyond its grace in which a replica has to end.
 _STOP_S: Final = 60.0
+#: Seconds between two questions of how far a copy is.
+_PROGRESS_S: Final = 1.0
 
 #: A replica: the id of its workload, and its number.
 Replica = tuple[str, int]
@@ -82,10 +92,32 @@ class Steps:
             What the node did not keep of volumes that it installed.
         """
         answer = await self.ask(node_uid, target, Installed)
+        owners = target.owners if isinstance(target, InstallTarget | MarkTarget) else ()
+        items = without_late_uses(
+            self.cluster, node_uid, answer.items, {(one.workload, one.replica) for one in owners}
+        )
         await self.state_writer.apply(
-            volumes_command(self.cluster.nodes[node_uid], answer.items, self.clock.wall_ms())
+            volumes_command(self.cluster.nodes[node_uid], items, self.clock.wall_ms())
         )
         return answer.losses
+
+    @contextlib.asynccontextmanager
+    async def watching(
+        self, node_uid: str, name: str, on_progress: Callable[[int, int], None]
+    ) -> AsyncIterator[None]:
+        """Ask a node during a block how far its receiver or its check with this name is."""
+
+        async def watch() -> None:
+            while True:
+                await asyncio.sleep(_PROGRESS_S)
+                with contextlib.suppress(SwarmletError):  # an older agent does not tell
+                    on_progress(*await self.ask(node_uid, ProgressTarget(name), tuple[int, int]))
+
+        task = asyncio.ensure_future(watch())
+        try:
+            yield
+        finally:
+            task.cancel()
 
     @contextlib.asynccontextmanager
     async def holding(self, replicas: Collection[Replica], reason: str) -> AsyncIterator[None]:

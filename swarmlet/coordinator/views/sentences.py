@@ -13,6 +13,7 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import few
 from swarmlet.model.requests import ScaleRequest, SteerRequest, UpdateAction
+from swarmlet.model.rollout import Dropped
 from swarmlet.model.versions import RollbackRequest, VersionView
 
 #: Returns the name of a node or a workload by its id.
@@ -79,6 +80,8 @@ def sentence(user: str, command: AnyCommand, names: Names, versions: Versions) -
 
 
 def _deployment(command: work_commands.Deploy, names: Names, versions: Versions) -> str:
+    if command.dropped is Dropped.REMOVED:
+        return f"removed {command.app or names(command.stop[-1])}."
     made = [(asked, versions.get((asked.workload_id, command.at_ms))) for asked in command.update]
     if earlier := _rollback(command, made[0][1] if made else None):
         words = f"took {command.update[0].spec.own_name} back to version {earlier}."

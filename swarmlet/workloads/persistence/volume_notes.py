@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from swarmlet import decoding
-from swarmlet.model.volumes import Key
+from swarmlet.model.volumes import Key, Verified
 from swarmlet.system import private_files
 
 _ABOUT: Final = "about"
@@ -37,6 +37,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     read: bool = False
     backed_up_ms: int = 0
     marked: bool = False
+    verified: Verified | None = None
 
     @property
     def has_data(self) -> bool:

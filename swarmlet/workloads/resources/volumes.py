@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet import _native
@@ -25,7 +26,7 @@ from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.spec import Access, File, Volume
 from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
-from swarmlet.model.volumes import Kept, Key, key_of
+from swarmlet.model.volumes import Kept, Key, Verified, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.persistence.eviction import used_below
@@ -355,7 +356,14 @@ class Volumes:
     def kept(self) -> tuple[Kept, ...]:
         """Return all volumes, each with its size at the last count."""
         return tuple(
-            Kept(*key, about.used_ms, self._size(key), about.backed_up_ms, key in self._lost)
+            Kept(
+                *key,
+                about.used_ms,
+                self._size(key),
+                about.backed_up_ms,
+                key in self._lost,
+                about.verified or UNSET,
+            )
             for key, about in sorted(self._known.items())
         )
 
@@ -425,7 +433,7 @@ class Volumes:
         wanted = {volume.key: volume for volume in volumes if volume.key not in self._known}
         for key, name in (await self._engine.inherit(wanted, node_uids) if wanted else {}).items():
             await asyncio.to_thread(self.replace, key, Stored(name, Path(), held=False), wanted[key].used_ms)
-            await asyncio.to_thread(self.mark, key, wanted[key].backed_up_ms)
+            await asyncio.to_thread(self.mark, key, wanted[key].backed_up_ms, wanted[key].verified or None)
 
     # ---- backups and moves
 
@@ -453,8 +461,9 @@ class Volumes:
             SwarmletError: ``SWL-301``, ``SWL-302``: the disk cannot be written.
         """
         place = self._place(key)
-        about = replace(
-            _NEW, used_ms=used_ms, engine=copy.engine, held=copy.held, backed_up_ms=self._backed_up_ms(key)
+        before = self._known.get(key, _NEW)
+        about = About(
+            used_ms, copy.engine, copy.held, backed_up_ms=before.backed_up_ms, verified=before.verified
         )
         try:
             self._make_directories(place)
@@ -473,15 +482,14 @@ class Volumes:
         self._lost.discard(key)
         _native.remove_tree(str(place / _EARLIER))
 
-    def mark(self, key: Key, backed_up_ms: int, used_ms: int = 0) -> None:
+    def mark(self, key: Key, backed_up_ms: int, verified: Verified | None, used_ms: int = 0) -> None:
         """Record the last backup of a volume, and a use if it has none. Blocks on the disk."""
         if about := self._known.get(key):
-            self._known[key] = replace(about, backed_up_ms=backed_up_ms, used_ms=about.used_ms or used_ms)
+            self._known[key] = replace(
+                about, backed_up_ms=backed_up_ms, verified=verified, used_ms=about.used_ms or used_ms
+            )
             with contextlib.suppress(OSError):  # the backup exists all the same
                 self._notes.write(key, self._known[key], sync=False)
-
-    def _backed_up_ms(self, key: Key) -> int:
-        return self._known.get(key, _NEW).backed_up_ms
 
     # ---- sizes
 

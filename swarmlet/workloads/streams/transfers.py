@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from functools import partial
 
 import msgspec
@@ -17,6 +17,7 @@ from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
     ArchiveTarget,
+    BackupPartTarget,
     BackupsTarget,
     ExportTarget,
     FetchTarget,
@@ -24,14 +25,15 @@ from swarmlet.link.stream_targets import (
     InstallTarget,
     MarkTarget,
     Passes,
+    ProgressTarget,
     ReceiveTarget,
     TransferTarget,
-    Written,
 )
 from swarmlet.model.names import is_node_name
 from swarmlet.model.spec import Folder
 from swarmlet.model.volumes import NodeVolumes
-from swarmlet.transfer import archive, backup_fetch
+from swarmlet.transfer import backup_fetch, backup_folder
+from swarmlet.transfer.basis import backup_staging
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.staging import staging
@@ -41,6 +43,7 @@ from swarmlet.workloads.driver_protocol import Run, Settings
 from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.volumes import Volumes
+from swarmlet.workloads.streams import folder_backups
 from swarmlet.workloads.streams.volume_export import Exporter
 from swarmlet.workloads.streams.volume_install import Installer
 
@@ -62,6 +65,9 @@ class Transfers:
         self._used = used
         self._exporter = Exporter(volumes, copies, runs, settings.data_dir)
         self._installer = Installer(volumes, copies, runs)
+        self._reader = folder_backups.BackupReader()
+        #: The bytes so far and of all, for each receiver and each check that is under way.
+        self._progress: dict[str, tuple[int, int]] = {}
 
     @contextlib.asynccontextmanager
     async def serve(self, target: TransferTarget) -> AsyncIterator[StreamDescriptors]:
@@ -73,35 +79,49 @@ class Transfers:
         match target:
             case ExportTarget():
                 stream = _conversation(partial(self._exporter.export, target))
-            case ReceiveTarget():
-                path = await self._staging_path(target.name, target.folder)
+            case ReceiveTarget(folder=""):
+                path = await self._staging_path(target.name)
                 if target.similar:
-                    await self._receive_own(path, ExportTarget(target.similar, "", Passes.AHEAD))
-                stream = _conversation(partial(self._receive, path))
-            case FetchTarget():
+                    await self._receive_own(target.name, path, ExportTarget(target.similar, "", Passes.AHEAD))
+                stream = _conversation(partial(self._receive, target.name, path))
+            case ReceiveTarget():
+                stream = _conversation(
+                    partial(self._receive_backup, target.name, await self._backup_folder(target))
+                )
+            case FetchTarget() | BackupPartTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
-                stream = _conversation(partial(_send_backup, path, target.name))
-            case BackupsTarget():
-                path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
-                sizes = await asyncio.to_thread(backup_fetch.sizes_of_backups, path)
-                stream = memory_source(msgspec.msgpack.encode(sizes))
-            case ArchiveTarget():
-                stream = memory_source(msgspec.msgpack.encode(await self._archive(target)))
-            case InstallTarget():
-                losses = await self._install(target)
-                stream = memory_source(msgspec.msgpack.encode(Installed(self._volumes.kept(), losses)))
+                stream = _conversation(partial(self._send_backup, path, target))
             case _:
-                await self._mark(target)
-                stream = memory_source(msgspec.msgpack.encode(NodeVolumes(self._volumes.kept())))
+                stream = memory_source(msgspec.msgpack.encode(await self._answer(target)))
         async with stream as descriptors:
             yield descriptors
 
-    async def _staging_path(self, name: str, folder: str = "") -> str:
-        if not is_node_name(name):
-            raise error(Code.TRANSFER_FAILED, detail=f"{name[:80]!r} is no name of an application")
-        if folder:
-            return archive.staging_path(await asyncio.to_thread(self._lent_path, folder), name)
+    async def _answer(
+        self, target: BackupsTarget | ProgressTarget | ArchiveTarget | InstallTarget | MarkTarget
+    ) -> object:
+        match target:
+            case BackupsTarget():
+                path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
+                return await asyncio.to_thread(backup_folder.sizes_of_backups, path)
+            case ProgressTarget():
+                return self._progress.get(target.name, (0, 0))
+            case ArchiveTarget():
+                return await in_thread(
+                    partial(folder_backups.write, await self._backup_folder(target), target)
+                )
+            case InstallTarget():
+                losses = await self._install(target)
+                return Installed(self._volumes.kept(), losses)
+        await self._mark(target)
+        return NodeVolumes(self._volumes.kept())
+
+    async def _staging_path(self, name: str) -> str:
+        _check_name(name)
         return str(await asyncio.to_thread(unfinished_copies.make, self._settings.data_dir) / name)
+
+    async def _backup_folder(self, target: ReceiveTarget | ArchiveTarget) -> str:
+        _check_name(target.name)
+        return await asyncio.to_thread(self._lent_path, target.folder)
 
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
         settings = self._settings
@@ -121,23 +141,58 @@ class Transfers:
             )
         return path
 
-    async def _receive(self, path: str, channel: Channel) -> None:
-        lent_gb, is_volume = self._settings.limits.storage_gb, path.startswith(self._settings.data_dir)
+    @contextlib.contextmanager
+    def _progress_of(self, name: str) -> Iterator[Callable[[int, int], None]]:
+        """Yield a function that records how far the work with this name is."""
+        try:
+            yield lambda done, size: self._progress.update({name: (done, size)})
+        finally:
+            self._progress.pop(name, None)
+
+    async def _receive(self, name: str, path: str, channel: Channel) -> None:
+        lent_gb = self._settings.limits.storage_gb
 
         def work() -> None:
-            most = int(lent_gb * 1e9) - self._used() if lent_gb is not None and is_volume else None
-            with staging(path) as staged:
-                receive(channel, staged, most=None if most is None else most - staged.size)
+            most = None if lent_gb is None else int(lent_gb * 1e9) - self._used()
+            with staging(path) as staged, self._progress_of(name) as on_progress:
+                receive(
+                    channel,
+                    staged,
+                    most=None if most is None else most - staged.size,
+                    on_progress=on_progress,
+                )
 
         await in_thread(work, channel.abort)
 
-    async def _receive_own(self, path: str, export: ExportTarget) -> None:
+    async def _receive_backup(self, name: str, folder: str, channel: Channel) -> None:
+        def work() -> None:
+            with (
+                backup_staging(folder, name, channel.check_aborted) as staged,
+                self._progress_of(name) as on_progress,
+            ):
+                receive(channel, staged, on_progress=on_progress)
+
+        await in_thread(work, channel.abort)
+
+    async def _send_backup(
+        self, folder: str, target: FetchTarget | BackupPartTarget, channel: Channel
+    ) -> None:
+        def work() -> None:
+            if isinstance(target, FetchTarget):
+                backup_fetch.send_backup(channel, folder, target.name)
+                return
+            with self._progress_of(target.name) as on_progress:
+                self._reader.send(folder, target, on_progress, channel)
+
+        await in_thread(work, channel.abort)
+
+    async def _receive_own(self, name: str, path: str, export: ExportTarget) -> None:
         """Store the content of this node's own volumes, as far as that works."""
         sending, receiving = socket.socketpair()
         with sending, receiving:
             await asyncio.gather(
                 _one_end(partial(self._exporter.export, export), Channel(sending)),
-                _one_end(partial(self._receive, path), Channel(receiving)),
+                _one_end(partial(self._receive, name, path), Channel(receiving)),
                 return_exceptions=True,
             )
 
@@ -149,29 +204,18 @@ class Transfers:
             await in_thread(staged.discard)
         return losses
 
-    async def _archive(self, target: ArchiveTarget) -> Written:
-        path = await self._staging_path(target.name, target.folder)
-        folder, name = os.path.dirname(path), archive.file_name(target.name, target.made_ms)  # noqa: PTH120
-
-        def work() -> Written:
-            with staging(path) as staged:
-                size = archive.write_archive(
-                    staged, target.sources, f"{folder}/{name}", target.name, target.made_ms
-                )
-                deleted = archive.prune(folder, target.name, target.keep, name) if target.keep else []
-            return Written(path=f"{folder}/{name}", size=size, deleted=tuple(deleted))
-
-        return await in_thread(work)
-
     async def _mark(self, target: MarkTarget) -> None:
         owners = {(owner.workload, owner.replica) for owner in target.owners}
         for volume in self._volumes.kept():
             if volume.key[:2] in owners:
-                await asyncio.to_thread(self._volumes.mark, volume.key, target.backed_up_ms, target.used_ms)
+                await asyncio.to_thread(
+                    self._volumes.mark, volume.key, target.backed_up_ms, target.verified, target.used_ms
+                )
 
 
-async def _send_backup(folder: str, name: str, channel: Channel) -> None:
-    await in_thread(partial(backup_fetch.send_backup, channel, folder, name), channel.abort)
+def _check_name(name: str) -> None:
+    if not is_node_name(name):
+        raise error(Code.TRANSFER_FAILED, detail=f"{name[:80]!r} is no name of an application")
 
 
 async def _one_end(work: Callable[[Channel], Awaitable[None]], channel: Channel) -> None:

@@ -14,7 +14,7 @@ from typing import Final
 from swarmlet import _native
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import InstallTarget
-from swarmlet.model.volumes import Kept, Key, plain
+from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.staging import Contents, Staging
@@ -85,16 +85,20 @@ class Installer:
                 raise error(Code.COPY_NOT_EXACT, losses="; ".join(lost[:_SHOWN]))
             self._refuse_used(keys)
             unfinished.pop_all()
-        await asyncio.shield(self._exchange(copies, notes, target.used_ms))
+        await asyncio.shield(self._exchange(copies, notes, target))
         return lost
 
     async def _exchange(
-        self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], used_ms: int
+        self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], target: InstallTarget
     ) -> None:
         earlier = [stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine]
         for key, copy in copies.items():
             note = restored_note(bytes(notes[key]), await asyncio.to_thread(self._volumes.deployed, key))
-            await asyncio.to_thread(self._volumes.replace, key, copy, used_ms, note)
+            await asyncio.to_thread(self._volumes.replace, key, copy, target.used_ms, note)
+        for volume in self._volumes.kept():
+            # A later time stays: a backup that came due by going back would push an old one out.
+            if volume.key in copies and volume.backed_up_ms < target.backed_up_ms:
+                await asyncio.to_thread(self._volumes.mark, volume.key, target.backed_up_ms, Verified())
         for name in earlier:
             await self._copies().remove(name)
 

@@ -728,7 +728,7 @@ def test_a_secret_is_set_and_removed(world: World, tab: Tab) -> None:
     expect(page.get_by_role("row", name=re.compile("^spare"))).to_have_count(0)
 
 
-def test_a_volume_is_backed_up_moved_removed_and_restored(world: World, tab: Tab) -> None:
+def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World, tab: Tab) -> None:
     (folder := world.directory / "lent").mkdir(mode=0o777)
     folder.chmod(0o777)
     world.device("nas", token=world.token(), SWARM_FOLDERS=f"backups={folder}")
@@ -765,8 +765,35 @@ def test_a_volume_is_backed_up_moved_removed_and_restored(world: World, tab: Tab
         expect(page.get_by_text("is in place on nas")).to_have_count(1 + is_over_data)
         (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
         eventually(lambda file=file: file.read_text() == "kept\n" * 2, "one start on the data of the backup")
+
+    page.get_by_label("A backup on your machine").set_input_files(next(folder.glob("*.tar")))
+    page.get_by_label("As a copy named").fill("twin")
+    page.get_by_label("On the device").select_option("nas")
+    button(page, "Check only")
+    expect(page.get_by_text("can be restored")).to_be_visible()
+    assert not world.workload("twin").get("spec")
+    button(page, "Restore twin")
+    eventually(lambda: world.workload("twin").get("running"), "the copy running")
+    world.stratoswarm_ok("rm", "twin", "--volumes", "--yes")
+
+    lost = world.device("old", token=world.token())
+    world.wait_state("old", "ready")
+    world.stratoswarm_ok("migrate", "db", "--to", "old")
+    lost.kill()
+    world.wait_state("old", "down")
+    page = tab.open("")
+    page.get_by_role("link", name="Recover old ...").click()
+    page.get_by_label("Restore on").select_option("nas")
+    expect(page.get_by_role("row", name=re.compile("^db.*will be restored.*nas"))).to_be_visible()
+    assert tab.findings() == []
+    button(page, "Recover db")
+    expect(page.get_by_text("recovered db")).to_be_visible()
+    eventually(
+        lambda: file.exists() and file.read_text() == "kept\n" * 2, "one start on the data of the backup"
+    )
     world.stratoswarm_ok("stop", "db")
-    world.stratoswarm_ok("nodes", "rm", "nas", "--leave-volumes")
+    for name in ("old", "nas"):
+        world.stratoswarm_ok("nodes", "rm", name, "--leave-volumes")
 
 
 def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:

@@ -219,7 +219,8 @@ def test_a_refused_restore_names_the_command_for_a_lost_volume_and_for_a_node_se
     device = world.device("a", token=world.token())
     world.wait_state("a-2", "ready")
     world.wait_state("a", "down")
-    assert "--replace" in advised(world, "nodes", "rm", "a")
+    assert "stratoswarm nodes recover" in world.stratoswarm("nodes", "rm", "a").stderr
+    assert "restore FILE --to NODE --replace" in world.stratoswarm("nodes", "recover", "a").stdout
     parting = world.stratoswarm("volume", "restore", path, "--only", "y", "--to", "a-2", "--replace")
     assert "db/x would stay on a" in parting.stderr
     command = advised(world, "volume", "restore", path)

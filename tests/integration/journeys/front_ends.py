@@ -12,7 +12,13 @@ from pathlib import Path
 from swarmlet.client import Swarm
 from swarmlet.client.wait import is_over
 from swarmlet.errors import SwarmletError, error
-from swarmlet.model.backups import BackupRequest, FolderRestoreRequest, MoveRequest, TransferList
+from swarmlet.model.backups import (
+    BackupRequest,
+    FolderRestoreRequest,
+    MoveRequest,
+    RecoverRequest,
+    TransferList,
+)
 from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 
@@ -45,6 +51,26 @@ def stop_app(swarm: Swarm, app: str, *, waits: bool) -> None:
         time.sleep(0.5)
 
 
+def take_with_backup(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
+    api = swarm.api
+    match step, *words:
+        case "backup", app:
+            until_transferred(swarm, api.volumes.back_up(app, BackupRequest(folder="backups")))
+        case "restore" | "restore-as", app, *node:
+            options = {"folder": "backups", "to": "".join(node)}
+            options |= {"replace": True} if step == "restore" else {"name": "copy"}
+            if waits:
+                swarm.restore(app, **options)
+            else:
+                until_transferred(swarm, api.volumes.restore_backup(app, FolderRestoreRequest(**options)))
+        case "restore-file", file, *node:
+            swarm.restore(file, to="".join(node), replace=True)
+        case "recover", node, to:
+            swarm.recover(node, to=to) if waits else until_transferred(
+                swarm, api.volumes.recover(node, RecoverRequest(to=to))
+            )
+
+
 def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
     api = swarm.api
     match step, *words:
@@ -63,15 +89,16 @@ def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
                 until_transferred(swarm, begun)
             else:  # it has no data
                 api.workloads.migrate(name, MigrateRequest(node=node, replica=0))
-        case "backup", app:
-            until_transferred(swarm, api.volumes.back_up(app, BackupRequest(folder="backups")))
-        case "restore", app, *node:
-            request = FolderRestoreRequest(folder="backups", to="".join(node), replace=True)
-            until_transferred(swarm, api.volumes.restore_backup(app, request))
+        case "start", app:
+            swarm.start(app, wait=waits)
+        case "remove", app:
+            swarm.remove(app, volumes=True)
         case ("look",):
             print(*(one.name for one in swarm.workloads()), len(api.cluster.problems().items))
             if waits:
                 assert swarm.run(["true"]).wait(timeout=60) == 0
+        case _:
+            take_with_backup(swarm, step, words, waits=waits)
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import covertable
 
 BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy")
-RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as")
+RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "recover")
 DIMENSIONS = {
     "work": ("container", "process", "script", "schedule", "setup"),
     "layout": ("one-node", "spread", "pinned", "two-replicas"),
@@ -60,10 +60,11 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a backup has only volumes": (RESTORES, ("no-data", "file", "host-folder", "two-replicas")),
     "a scheduled run fails in one way": (("schedule",), BAD_UPDATES[1:]),
     "a pasted file brings no script along": (("script",), ("dashboard",)),
-    "only the command line restores from a file": (("library", "dashboard"), ("restore-file", "restore-as")),
+    "only a lost node is recovered": (("recover",), sorted({*DIMENSIONS["event"]} - {"node-lost"})),
+    "a page uploads a file in the browser's own tests": (("dashboard",), ("restore-file",)),
     "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
-    "only the command line removes volumes and whole apps": (("library", "dashboard"), ("remove",)),
+    "the dashboard does not remove whole apps": (("dashboard",), ("remove",)),
 }  # fmt: skip
 
 

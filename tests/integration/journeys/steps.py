@@ -12,6 +12,17 @@ def take(cluster: Cluster, step: str, *words: str, as_admin: bool = False) -> Do
         return cluster.command(*_command(cluster, step, *words), is_admin=as_admin)
     if cluster.journey.front == "kubectl":
         return _by_kubectl(cluster, step, *words)
+    action = cluster.journey.action
+    if step == "backup" and action == "restore-file":  # only the command line writes a file
+        return cluster.command(*_command(cluster, step, *words))
+    if step == "restore" and action in {"restore-file", "restore-as"}:
+        step, words = (
+            action,
+            (
+                str(cluster.home.directory / "backup.tar") if action == "restore-file" else words[0],
+                *words[1:],
+            ),
+        )
     return cluster.script(step, *words)
 
 
@@ -24,7 +35,10 @@ def look_around(cluster: Cluster) -> list[Done]:
 
 def _command(cluster: Cluster, step: str, name: str, *more: str) -> list[str]:
     action, file = cluster.journey.action, str(cluster.home.directory / "backup.tar")
-    place = [file] if action in {"restore-file", "restore-as"} else ["--folder", "backups"]
+    has_file = action == "restore-file" or (action == "restore-as" and cluster.journey.front == "cli")
+    place = [file] if has_file else ["--folder", "backups"]
+    if step == "recover":
+        return ["nodes", "recover", name, "--to", *more, "--yes"]
     if step == "restore":
         source = place if len(place) == 1 else [name, *place]
         how = ["--as", "copy"] if action == "restore-as" else ["--replace"]
@@ -35,7 +49,8 @@ def _command(cluster: Cluster, step: str, name: str, *more: str) -> list[str]:
         "scale": ["scale", "=".join((name, *more))],
         "migrate": ["migrate", name, "--to", *more],
         "stop": ["stop", "--app", name],
-        "remove": ["volume", "rm", "--app", name, "--yes"],
+        "remove": ["rm", name, "--volumes", "--yes"],
+        "start": ["start", name],
         "backup": ["volume", "backup", name, *place],
     }[step]
 

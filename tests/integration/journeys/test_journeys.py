@@ -16,7 +16,7 @@ from tests.integration import kubectl
 from tests.integration import own_engines as own
 from tests.integration.internet import caddy
 from tests.integration.journeys.cluster import LAST_RELEASE
-from tests.integration.journeys.plan import BAD_UPDATES, RESTORES, Journey, cover
+from tests.integration.journeys.plan import BAD_UPDATES, Journey, cover
 from tests.integration.journeys.rules import Finding
 from tests.integration.journeys.travel import travel
 
@@ -28,7 +28,7 @@ FIXED = [
     "schedule,one-node,no-data,port,operator,library,exits-at-once,coordinator-restarted",
     "script,two-replicas,file,domain,local-admin,cli,never-listens,no-event",
     "setup,pinned,volume,name,operator,dashboard,turns-unhealthy,agent-killed",
-    "setup,one-node,volume,port,admin,cli,restore-folder,node-lost",
+    "setup,pinned,volume,port,admin,cli,recover,node-lost",
     "container,two-replicas,file,name,admin,kubectl,update,engine-restarted",
     "process,spread,volume,name,local-admin,cli,restore-folder,upgrade",
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",
@@ -37,10 +37,7 @@ FIXED = [
     "process,pinned,volume,port,operator,cli,remove,no-event",
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.
-EXPECTED = [
-    ({"pinned", "restore-elsewhere"}, "advice", "recovering the apps of a lost node"),
-    *(({"pinned", "node-lost", how}, "advice", "recovering the apps of a lost node") for how in RESTORES),
-]
+EXPECTED: list[tuple[set[str], str, str]] = []
 #: The worst faults of the last release: the values that meet in one, and how the rules report it.
 RELEASED = {
     "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "cut off or damaged"),

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from swarmlet.errors import Exit
 from tests.integration.counting import processes
 from tests.integration.journeys import app, rules, steps
 from tests.integration.journeys.cluster import Cluster, Done, cluster_for
@@ -191,19 +192,21 @@ class _Trip:
     def _stop(self, action: str) -> None:
         since = time.monotonic()
         self._timeline.pauses.append((since, float("inf")))
+        if action == "remove":
+            self._remove()
+            return
         if self._try("stop", app.NAME):
             self._expect(lambda visit: visit.answer is None, "stopping")
-            if action == "remove":
-                self._remove()
-                return
-            if not self._try("deploy", self._file()):
+            again = ("deploy", self._file()) if self._journey.front == "kubectl" else ("start", app.NAME)
+            if not self._try(*again):
                 return
             self._expect_version(1, "a new start")
         self._timeline.pauses[-1] = since, time.monotonic()
 
     def _remove(self) -> None:
-        if self._journey.data == "volume" and not self._try("remove", app.NAME):
+        if not self._try("remove", app.NAME):
             return
+        self._expect(lambda visit: visit.answer is None, "removing")
 
         def left() -> list[str]:
             found = [str(place) for place, _ in processes(self._home.directory, "ZX") if place.node != "gate"]
@@ -222,7 +225,9 @@ class _Trip:
 
     def _restore(self, action: str) -> None:
         node = ["left"] if action == "restore-elsewhere" or self._journey.event == "node-lost" else []
-        is_done = self._try("restore", app.NAME, *node)
+        if action == "recover":
+            self._home.wait_state("right", "down", 90)
+        is_done = self._try(*(("recover", "right") if action == "recover" else ("restore", app.NAME)), *node)
         self._lost = (self._lost[0], time.monotonic()) if is_done and action != "restore-as" else (0, 0)
         if is_done and action == "restore-as":
             self._expect(lambda _: self._home.workload("copy%2Fstore").get("running"), "a restore as a copy")
@@ -264,7 +269,8 @@ class _Trip:
 
     def _as_admin_if_needed(self, done: Done, *step: str) -> tuple[Done, bool]:
         """Let an administrator take a step that was refused to the user, so that it is still tried."""
-        is_needed = bool(done.code) and "admin" not in self._journey.user and rules.says_who(done.output)
+        is_refused = done.code not in {0, None, Exit.NO_NODE_FITS}  # with that code it was taken, and waits
+        is_needed = is_refused and "admin" not in self._journey.user and rules.says_who(done.output)
         return (self._step(*step, as_admin=True) if is_needed else done), is_needed
 
     def _follow_advice(self, done: Done, *step: str) -> bool:

@@ -100,6 +100,13 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "image ls": [[]],
     "image push": [["--engine", "/dev/null/none", f"web{SAID}"], ["--engine", "/dev/null/none", "web"]],
     "image rm": [["spare"]],
+    "nodes recover": [[PI], [SAID]],
+    "offsite status": [[]],
+    "offsite on": [[SAID]],
+    "offsite off": [[]],
+    "offsite get": [[SAID], ["shop", "--before", SAID]],
+    "start": [[SAID]],
+    "rm": [[SAID]],
     "volume ls": [[]],
     "volume backup": [[WORKLOAD], [SAID, "--folder", "shelf"]],
     "volume restore": [[EXAMPLE]],
@@ -300,6 +307,11 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
         "volume rm",
         "users revoke",
         "cluster update",
+        "nodes recover",
+        "offsite on",
+        "offsite get",
+        "start",
+        "rm",
     }
     assert done >= set(ASKED) - idle, "each was seen to work, where there was something to do"
 

@@ -34,7 +34,7 @@ def refused(parser: Parser, *words: str) -> SwarmletError:
         (("run", "--rm", "-it", "alpine", "sh"), "leave it out"),
         (("run", "python3", "-i"), "stratoswarm run -- python3 -i  for a process"),
         (("attach", "lamp"), "stratoswarm logs -f NAME"),
-        (("rm", "lamp"), "stratoswarm stop NAME"),
+        (("delete", "lamp"), "stratoswarm rm APP"),
         (("run", "--node", "pi", "nginx"), "--constraint name==NODE"),
         (("nodes", "delete", "pi"), "stratoswarm nodes rm NODE"),
         (("cluster", "stop"), "stratoswarm down"),

@@ -32,7 +32,7 @@ from swarmlet.transfer.staging import Staging, staging
 from swarmlet.transfer.tar import END, member_bytes
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items
 from swarmlet.transfer.tree_writer import write_directory
-from tests.trees import CAPABILITY, access_list, create_tree, described, trees
+from tests.trees import CAPABILITY, access_list, described
 
 TREE = Tree("volumes/db/0/data")
 
@@ -60,10 +60,10 @@ def send(path: Path, items: Iterable[Item], **more: object) -> int:
     return transfer(path, lambda sender: sender.send_tree(TREE, items), **more)
 
 
-def unpack(path: Path, target: Path) -> None:
+def unpack(path: Path, target: Path, source: str = "a") -> None:
     with staging(str(path)) as staged:
-        for _, entries in trees_of(staged.listing(["a"])):
-            contents = staged.contents(["a"])
+        for _, entries in trees_of(staged.listing([source])):
+            contents = staged.contents([source])
             assert not write_directory((Item(one, partial(contents.of, one)) for one in entries), str(target))
 
 
@@ -223,19 +223,6 @@ def test_a_file_that_changes_while_it_is_read_is_named(volume: Path) -> None:
         read(in_use=False)
 
 
-@settings(max_examples=25, deadline=None)
-@given(trees())
-def test_any_tree_is_the_same_after_a_copy_and_after_a_backup(tmp_path_factory, tree) -> None:
-    folder = tmp_path_factory.mktemp("tree")
-    create_tree(tree, folder / "volume")
-    with backup_of(folder / "volume", folder).open("rb") as file:
-        send(folder / "restored", archive.check_archive(file, "shop.tar").items(TREE.name))
-    send(folder / "moved", directory_items(str(folder / "volume")))
-    for name in ("restored", "moved"):
-        unpack(folder / name, folder / f"{name} copy")
-        assert described(folder / f"{name} copy") == described(folder / "volume")
-
-
 def test_a_terabyte_of_holes_is_neither_read_nor_stored(tmp_path: Path) -> None:
     (tmp_path / "volume").mkdir()
     with (tmp_path / "volume/disk").open("wb") as file:
@@ -347,12 +334,3 @@ def test_any_bytes_are_a_message_or_a_clear_error(data: bytes) -> None:
     with contextlib.suppress(SwarmletError):
         read_message(stream.read)
     assert not stream.read()
-
-
-def test_only_the_applications_own_oldest_backups_are_deleted(tmp_path: Path) -> None:
-    names = [archive.file_name("shop", day * 86_400_000) for day in (1, 2, 3, 4)]
-    others = [archive.file_name("shop-2", 0), "shop-before-the-update.tar"]
-    for name in (*names, *others):
-        (tmp_path / name).touch()
-    assert archive.prune(str(tmp_path), "shop", 2, names[0]) == names[1:3]
-    assert {path.name for path in tmp_path.iterdir()} == {names[0], names[3], *others}

@@ -16,6 +16,7 @@ from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.rollout import follow
 from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.states import FINISHED
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
@@ -118,8 +119,19 @@ def deploy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         codes.append(follow_changes(changes, api, render, options.timeout_s))
         return codes[0]
 
-    view = apply(plan(api, args.file, options, render), follow_adopted)
+    planned = plan(api, args.file, options, render)
+    view = apply(planned, follow_adopted)
+    if lacks_backup(planned.requests, view):
+        render.say("its volumes have no scheduled backup; to add one, see  x-backup  in docs/backups.md")
     return codes[0] if codes else _report(view, args, api, render, options.timeout_s)
+
+
+def lacks_backup(requests: Iterable[DeployRequest], view: DeploymentView) -> bool:
+    """Return whether a first deployment brings volumes for data, and no schedule for their backups."""
+    workloads = [workload for request in requests for workload in request.workloads]
+    has_data = any(not (volume.file or volume.listing) for one in workloads for volume in one.volumes)
+    is_first = not view.dry_run and all(item.change is Change.CREATE for item in view.items)
+    return is_first and has_data and not any(one.backup and one.backup.schedule for one in workloads)
 
 
 def _report(

@@ -10,7 +10,7 @@ import msgspec
 
 from swarmlet.coordinator.api.handlers import namespaces
 from swarmlet.coordinator.control.deployments import deploy
-from swarmlet.coordinator.http.call import Call
+from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
 from swarmlet.model.pulls import FetchLine
@@ -27,6 +27,20 @@ async def try_workload(call: Call[SubmitRequest]) -> DeploymentView:
 async def apply(call: Call[DeployRequest]) -> DeploymentView:
     """``POST /v1/deployments``."""
     return await deploy.deploy(call.context, call.body)
+
+
+async def start(call: Call[Nothing]) -> DeploymentView:
+    """``POST /v1/applications/{name}/start``."""
+    from swarmlet.coordinator.control.deployments import app_lifecycle  # noqa: PLC0415 - rarely needed
+
+    return await app_lifecycle.start(call.context, call.params["name"][:255])
+
+
+async def remove(call: Call[Nothing]) -> DeploymentView:
+    """``DELETE /v1/applications/{name}``."""
+    from swarmlet.coordinator.control.deployments import app_lifecycle  # noqa: PLC0415 - rarely needed
+
+    return await app_lifecycle.remove(call.context, call.params["name"][:255])
 
 
 async def translate(call: Call[PastedFile]) -> TranslationView:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from swarmlet.coordinator.control import (
     folders,
     transfers,
     volumes,
 )
+from swarmlet.coordinator.control.contents import MOST_BYTES, Incoming
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.call import Call, Nothing
 from swarmlet.errors import Code, error
@@ -19,11 +22,15 @@ from swarmlet.model.backups import (
     FetchRequest,
     FolderRestoreRequest,
     MoveRequest,
+    RecoverRequest,
+    RestoreOptions,
     RestorePlan,
     RestoreRequest,
     TransferList,
+    UploadView,
 )
 from swarmlet.model.folder_list import FolderList
+from swarmlet.model.text import printable
 from swarmlet.model.volume_list import VolumeList
 
 
@@ -72,7 +79,7 @@ async def export(call: Call[ExportRequest]) -> Upgrade:
 
 async def backed_up(call: Call[BackedUpRequest]) -> TransferList:
     """``POST /v1/backups/{ref}/done``."""
-    return await transfers.backed_up(call.context, call.ref, call.body.made_ms)
+    return await transfers.backed_up(call.context, call.ref, call.body)
 
 
 async def fetch(call: Call[FetchRequest]) -> Upgrade:
@@ -82,22 +89,55 @@ async def fetch(call: Call[FetchRequest]) -> Upgrade:
 
 async def restore(call: Call[RestoreRequest]) -> RestorePlan | TransferList:
     """``POST /v1/restores``."""
-    return await transfers.restore(call.context, call.body)
+    from swarmlet.coordinator.control.restores import placement  # noqa: PLC0415 - rarely needed
+
+    return await placement.restore(call.context, call.body)
 
 
 async def list_backups(call: Call[None]) -> BackupList:
     """``GET /v1/folders/{ref}/backups``."""
-    from swarmlet.coordinator.control import folder_backups  # noqa: PLC0415 - rarely needed
+    from swarmlet.coordinator.control.restores import from_backups  # noqa: PLC0415 - rarely needed
 
     request = FetchRequest(folder=call.ref[:255], node=call.query.get("node", "")[:255])
-    return await folder_backups.listing(call.context, request)
+    return await from_backups.listing(call.context, request)
 
 
 async def restore_from_folder(call: Call[FolderRestoreRequest]) -> TransferList:
     """``POST /v1/backups/{ref}/restore``."""
-    from swarmlet.coordinator.control import folder_backups  # noqa: PLC0415 - as above
+    from swarmlet.coordinator.control.restores import from_backups  # noqa: PLC0415 - as above
 
-    return await folder_backups.restore(call.context, call.ref, call.body)
+    return await from_backups.from_folder(call.context, call.ref, call.body)
+
+
+async def upload(call: Call[Incoming]) -> UploadView:
+    """``PUT /v1/restores/uploads/{name}``."""
+    from swarmlet.coordinator.control.restores import from_backups  # noqa: PLC0415 - as above
+
+    offset, size = (call.query.number(name, 0, MOST_BYTES) for name in ("offset", "size"))
+    return await from_backups.add_upload(call.context, _file_name(call), offset or 0, size, call.body)
+
+
+async def restore_upload(call: Call[RestoreOptions]) -> TransferList:
+    """``POST /v1/restores/uploads/{name}``."""
+    from swarmlet.coordinator.control.restores import from_backups  # noqa: PLC0415 - as above
+
+    return await from_backups.from_upload(call.context, _file_name(call), call.body)
+
+
+def _file_name(call: Call[Any]) -> str:
+    return printable(call.params["name"], 100)
+
+
+async def recover(call: Call[RecoverRequest]) -> TransferList:
+    """``POST /v1/nodes/{ref}/recover``."""
+    from swarmlet.coordinator.control.restores import recovery  # noqa: PLC0415 - as above
+
+    return await recovery.recover(call.context, call.ref, call.body)
+
+
+async def cancel(call: Call[Nothing]) -> TransferList:
+    """``DELETE /v1/transfers/{name}``."""
+    return await transfers.cancel(call.context, call.params["name"])
 
 
 async def receive(call: Call[Nothing]) -> Upgrade:

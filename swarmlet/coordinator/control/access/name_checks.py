@@ -18,6 +18,7 @@ from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
 from swarmlet.errors import invalid_request
 from swarmlet.model.in_place import sources_of
+from swarmlet.model.offsite import is_offsite
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -30,6 +31,7 @@ async def permitted(
         SwarmletError: ``SWL-608``: one names what the sender may not use.
     """
     refuse_in_place(context.access, specs)
+    refuse_offsite(context.access, specs)
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
     await check_names(context, (reference for reference in named if reference.kind not in granted))
@@ -46,6 +48,18 @@ def refuse_in_place(access: Access, specs: Iterable[WorkloadSpec]) -> None:
         raise invalid_request(
             "only an administrator at the local socket may mount folders in place",
             "run the command on the machine that has the folders",
+        )
+
+
+def refuse_offsite(access: Access, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse to change or enter the workloads of the off-site copies, unless an administrator does.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    if access.role < Role.ADMIN and any(map(is_offsite, specs)):
+        raise invalid_request(
+            "only an administrator may change or enter the workloads of off-site copies", "ask one"
         )
 
 

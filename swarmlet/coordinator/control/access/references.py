@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from swarmlet.model import backups, coordinators, network_spec, people, requests, spec
+from swarmlet.model import backups, coordinators, network_spec, offsite, people, requests, spec
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.pulls import Finding
@@ -113,7 +113,22 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     backups.MoveRequest: {"node": Class.NODE, "workload": Class.WORKLOAD},
     backups.BackupRequest: {"folder": Class.BACKUP, "node": Class.NODE},
     backups.FetchRequest: {"folder": Class.BACKUP, "node": Class.NODE},
-    backups.FolderRestoreRequest: {"folder": Class.BACKUP, "node": Class.NODE, "to": Class.NODE},
+    backups.FolderRestoreRequest: {
+        "folder": Class.BACKUP,
+        "node": Class.NODE,
+        "to": Class.NODE,
+        "only": Class.BACKUP,
+        "name": Class.APPLICATION,
+    },
+    backups.RestoreOptions: {"to": Class.NODE, "only": Class.BACKUP, "name": Class.APPLICATION},
+    backups.RecoverRequest: {"to": Class.NODE, "apps": Class.APPLICATION, "folder": Class.BACKUP},
+    offsite.OffsiteRequest: {
+        "folder": Class.BACKUP,
+        "also": Class.FOLDER,
+        "node": Class.NODE,
+        "image": Class.IMAGE,
+    },
+    offsite.DownloadRequest: {"app": Class.BACKUP},
     backups.ExportRequest: {"source": Class.NODE},
     backups.RestoreRequest: {
         "trees": Class.BACKUP,
@@ -133,6 +148,9 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "nodes/{ref}": Class.NODE,
     "rtt/{other}": Class.NODE,
     "namespaces/{name}": Class.APPLICATION,
+    # Looked up in the section, like a workload: a restricted user starts and removes only their own.
+    "applications/{name}": Class.WORKLOAD,
+    "uploads/{name}": Class.BACKUP,
     "content/{digest}": Class.CONTENT,
     "images/{name}": Class.IMAGE,
     "secrets/{name}": Class.SECRET,

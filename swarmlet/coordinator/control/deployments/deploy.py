@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.access.name_checks import permitted
+from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
@@ -18,6 +18,7 @@ from swarmlet.coordinator.control.deployments import (
     file_volumes,
     host_names,
     idle,
+    old_pins,
     volume_users,
 )
 from swarmlet.coordinator.control.deployments.applications import (
@@ -75,7 +76,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
 )
-from swarmlet.model.rollout import Phase, Rollout, sized
+from swarmlet.model.rollout import Dropped, Phase, Rollout, sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
@@ -167,6 +168,8 @@ async def planned(
     diffs = tuple(with_dependents(cluster, request.app, diffs))
     for created in (diff for diff in diffs if diff.change is Change.CREATE):
         refuse_hidden_name(context, created.spec.name)
+    old_pins.refuse(cluster, diffs)
+    refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
@@ -251,13 +254,11 @@ async def _found(
 
 
 async def checked_specs(context: Context, request: DeployRequest) -> list[WorkloadSpec]:
-    """Return the workloads that a request would deploy, or its refusal; change nothing."""
+    """Return the workloads that a request would deploy, or its refusal, wherever they would run."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     time_zones.refuse_unknown(requested)
     specs, _ = await _completed(context, replace(request, prune=False), requested, is_trial=True)
-    cluster = context.services.cluster
-    differences(cluster, request.app, specs, prune=False)
-    seat_for(cluster, pool_of(cluster), request.app, specs)
+    differences(context.services.cluster, request.app, specs, prune=False)
     return specs
 
 
@@ -392,6 +393,7 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
         submit=tuple(submit),
         update=tuple(update),
         stop=tuple(stop),
+        dropped=Dropped.PRUNED if any(diff.change is Change.REMOVE for diff in diffs) else UNSET,
         steer=(*steer, *plan.steer),
         adjust=(*adjust, *plan.released),
     )

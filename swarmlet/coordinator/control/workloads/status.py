@@ -30,7 +30,7 @@ from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
 from swarmlet.model.brief_views import WorkloadRow
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.rollout import Obstacle
+from swarmlet.model.rollout import Dropped, Obstacle
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.views import Goal, PlacementView, WorkloadList, WorkloadView
@@ -135,6 +135,8 @@ def _is_listed(
 
     What has failed counts as finished once somebody has stopped or replaced it. A service never does before.
     """
+    if row.rollout.dropped is Dropped.REMOVED and state in FINISHED:
+        return False
     if state is not WorkloadState.FAILED or not hidden:
         return state not in hidden
     return (

@@ -7,6 +7,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import NamedTuple
 
 from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.name_checks import refuse_offsite
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
@@ -105,6 +106,7 @@ async def record_entry(
     context: Context, record: AssignmentRecord, name: str, program: str, words: int = 0
 ) -> None:
     """Record who enters a replica, before the user enters it."""
+    refuse_offsite(context.access, [context.services.cluster.workloads[record.workload_id].spec])
     node = context.services.cluster.nodes.get(record.node_uid)
     command = EnterReplica(
         at_ms=context.services.clock.wall_ms(),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.access.name_checks import permitted
+from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import domain_claims
@@ -90,6 +90,7 @@ async def submitted_spec(context: Context, request: SubmitRequest, workload_id: 
 async def stop(context: Context, ref: str) -> WorkloadView:
     """Stop a workload; its volumes stay."""
     row = lookup.workload(context, ref)
+    refuse_offsite(context.access, [row.spec])
     await context.writer.apply(
         StopWorkload(
             at_ms=context.now_ms(), actor=context.actor, key=context.key, workload_id=row.workload_id

@@ -16,7 +16,7 @@ const PAGES = {
   shell: lazy(() => import("./terminal.js"), "Shell"), events: Events,
   add: lazy(() => import("./add.js"), "Add"), waiting: lazy(() => import("./waiting.js"), "Waiting"),
   storage: lazy(() => import("./storage.js"), "Storage"), people: lazy(() => import("./people.js"), "People"),
-  coordinators: lazy(() => import("./coordinators.js"), "Cluster"),
+  coordinators: lazy(() => import("./coordinators.js"), "Cluster"), recover: lazy(() => import("./recovery.js"), "Recovery"),
 };
 const MENU = [
   ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "People"],
@@ -30,11 +30,11 @@ const BANNERS = {
   refused: "The page is here, and its news do not get through. A proxy has to pass on a WebSocket, or each answer piece by piece.",
 };
 // The role that a page is of no use without; any other is for everybody.
-const NEEDS = { run: "operator", shell: "operator", add: "admin", people: "admin" };
+const NEEDS = { run: "operator", shell: "operator", add: "admin", people: "admin", recover: "admin" };
 // What people are refused who may use the nodes with one label.
 const WHOLE = ["events", "storage", "coordinators"];
 // The entry of the menu that a page without one belongs to.
-const PARENTS = { nodes: "", run: "workloads", shell: "workloads", waiting: "add" };
+const PARENTS = { nodes: "", run: "workloads", shell: "workloads", waiting: "add", recover: "" };
 
 function useRoute() {
   const [route, setRoute] = useState(() => routeOf(location.hash));

@@ -48,6 +48,7 @@ function Problem({ of: one, at, isOwn }) {
       ${isOpen ? "▴" : "▾"}</button>
     <div class="tools rest">
       ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "What it wrote"}</a>`}
+      ${may("admin") && one.recoverable?.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
       ${nodes.length > 1 && html`<a class="button" href="#/?find=problem:${one.problem_id}">Show them</a>`}
       ${may("operator", true) && html`<button type="button" onClick=${toggle}
         aria-label="${who ? "Show again" : "Put away"}: ${one.summary}">${who ? "Show again" : "Put away"}</button>`}</div></li>`;

@@ -1,13 +1,11 @@
 // What the cluster keeps for its apps: volumes with their moves and backups, pushed images, and secrets.
-import { html, useEffect, useRef, useState } from "./vendor/preact.js";
-import { useTopic } from "./wire.js";
-import { Advice, ago, cell, Command, counted, Failure, few, inOrder, Loading, Moment, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
+import { html, useState } from "./vendor/preact.js";
+import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
+import { Backups } from "./backups.js";
+import { NoFolder, placesOf, useTakers, useTransfers } from "./transfers.js";
 import { packed } from "./credentials.js";
 
 const SHOWN = 100;
-const TRANSFER_MS = 1000;
-const REFUSED = "SWL-608";
-const DAMAGED = "SWL-573";
 const part = encodeURIComponent;
 
 export function Storage({ path: [which = ""] }) {
@@ -22,25 +20,6 @@ export function Storage({ path: [which = ""] }) {
 const usersOf = (one) => few(one.used_by, 3) || "nothing";
 
 // ---- volumes
-
-/** Returns the list of the last transfers, and what asks for it at once; `ended` is called when none is under way any more. */
-function useTransfers(ended) {
-  const [transfers, , again] = useAnswer("/v1/transfers");
-  const isBusy = Boolean(transfers?.items.some((one) => !one.ended));
-  useEffect(() => {
-    const id = isBusy && setInterval(again, TRANSFER_MS);
-    return () => { if (id) { clearInterval(id); ended(); } };
-  }, [isBusy]);
-  return [html`<div aria-live="polite">${transfers?.items.length > 0 && html`<ul class="rows">${transfers.items.slice(-3).reverse().map((one) => html`
-    <li key=${one.id}><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
-      ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
-      ${adviceFor(one) && html`<${Advice} text=${adviceFor(one)} />`}</li>`)}</ul>`}</div>`, again];
-}
-
-const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose an earlier backup" : one.code === REFUSED && one.fields.hint);
-
-/** A form has a choice where the command has `--to`. */
-const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another device, such as $1"));
 
 function Volumes() {
   const [found, failure, again] = useAnswer("/v1/volumes");
@@ -78,7 +57,7 @@ function Owner({ name, list, silent, again }) {
         ${cell("Device", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
-        ${cell("Last backup", one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago` : "never")}
+        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : ""}` : html`<span class="warn">never</span>`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 
@@ -94,19 +73,6 @@ function Transfer({ label, choices, path, verb, begun, children }) {
       <button class="primary">${verb}</button>`}<${Failure} why=${failure} /></form>`;
 }
 
-/** Returns a title and a request for each node of each folder; folders that are named for backups come first. */
-const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
-  .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
-
-const NoFolder = () => html`<p>No device lends a folder for backups. To lend one, start the agent of a device with <code>SWARM_FOLDERS=backups=/mnt/disk</code>.</p>`;
-
-/** Returns the names of the devices that take work, once they are known. */
-function useTakers(fits = () => true) {
-  const { rows } = useTopic("node-states");
-  const takes = (node) => node.state === "ready" && node.availability === "active" && fits(node);
-  return rows && [...rows.values()].filter(takes).map((node) => node.name).sort(inOrder);
-}
-
 function Backup({ name, begun }) {
   const [found, failure] = useAnswer("/v1/folders");
   if (!found) return html`<${Failure} why=${failure} />`;
@@ -120,78 +86,6 @@ function Move({ name, list, begun }) {
   const names = useTakers((node) => !list.every((one) => one.node_uid === node.node_uid));
   return html`<${Transfer} label="To the device" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
     <p>${names?.length === 0 ? "No other device takes work." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
-}
-
-// ---- backups
-
-function Backups() {
-  const [found, failure] = useAnswer("/v1/folders");
-  const [volumes, , askVolumes] = useAnswer("/v1/volumes");
-  const [transfers, askTransfers] = useTransfers(askVolumes);
-  const [title, setTitle] = useState("");
-  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
-  const places = placesOf(found.items);
-  const [chosen, place] = places.find(([one]) => one === title) || places[0] || [];
-  return html`${transfers}
-    ${place ? html`<p><label>In the folder <select value=${chosen} onChange=${(event) => setTitle(event.target.value)}>
-      ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label></p>
-      <${Folder} key=${chosen} place=${place} volumes=${volumes?.items || []} begun=${askTransfers} />` : html`<${NoFolder} />`}
-    <p>From a file on your machine, or beside the app that runs: <${Command} text="stratoswarm volume restore --help" /></p>`;
-}
-
-/** The backups in one folder of one device. */
-function Folder({ place, volumes, begun }) {
-  const [found, failure] = useAnswer(`/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`);
-  const [asked, setAsked] = useState(null);
-  const [shown, more] = useSome(found?.items || [], SHOWN);
-  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
-  return html`<${Failure} why=${failure} />
-    ${asked && html`<${Restore} key=${asked.name} backup=${asked} place=${place} close=${() => setAsked(null)} begun=${begun}
-      present=${volumes.filter((one) => (one.app || one.workload) === asked.app)} />`}
-    ${shown.length === 0 ? html`<p class="quiet">This folder has no backup yet</p>` : html`<${Table} name="Backups" columns=${["App", "Made", "Size", "Action"]}>
-      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.app}</th>
-        ${cell("Made", html`${timeOf(one)}, <${Moment} ms=${one.made_ms} />`)}${cell("Size", size(one.size))}
-        <td class="actions"><button type="button" aria-label="Restore ${one.app} of ${timeOf(one)} ..." onClick=${() => setAsked(one)}>Restore ...</button></td>
-      </tr>`)}<//>${more}`}`;
-}
-
-const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
-
-const nodesOf = (volumes) => [...new Set(volumes.map((one) => one.node))];
-
-/** Returns the copy of each volume that was used last. */
-const lastUsed = (volumes) => [...new Map([...volumes].sort((a, b) => Boolean(a.used_by) - Boolean(b.used_by) || a.used_ms - b.used_ms)
-  .map((one) => [`${one.workload}/${one.replica}/${one.name}`, one])).values()];
-
-/** Asks before a restore. Without `present` volumes it replaces nothing, so data that the page missed makes the coordinator refuse. */
-function Restore({ backup, place, present, begun, close }) {
-  const [change, failure] = useChange();
-  const [chosen, setChosen] = useState("");
-  const { rows } = useTopic("node-states");
-  const names = useTakers() || [];
-  const form = useRef(null);
-  useEffect(() => { form.current.focus(); }, []); // it may stand far from its button
-  const homes = lastUsed(present);
-  const away = nodesOf(homes.filter((one) => rows && rows.get(one.node_uid)?.state !== "ready"));
-  const to = chosen || (away.length > 0 && names[0]) || "";
-  const replaced = nodesOf(present).filter((node) => (to ? [to] : nodesOf(homes)).includes(node));
-  const staying = nodesOf(present).filter((node) => !replaced.includes(node));
-  const submit = async (event) => {
-    event.preventDefault();
-    if (!await change("POST", `/v1/backups/${part(backup.name)}/restore`, { ...place, to, replace: present.length > 0 })) return;
-    close();
-    begun();
-  };
-  return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${submit}>
-    <p>${backup.app} starts with the data and the version of ${timeOf(backup)}.</p>
-    <label>On the device <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
-      ${away.length === 0 && html`<option value="">${homes.length > 0 ? "where its data is" : "that fits best"}</option>`}
-      ${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label>
-    <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which does not answer. `}
-      ${replaced.length > 0 && html`<strong>What it has now on ${few(replaced, 3)} is destroyed for good.</strong>${" "}`}
-      ${staying.length > 0 && `What it has on ${few(staying, 3)} stays there unused, until you remove it under Volumes.`}</p>
-    <div class="tools"><button class=${present.length > 0 ? "danger" : "primary"}>Restore ${backup.app}</button><button type="button" onClick=${close}>Cancel</button></div>
-    <${Failure} why=${failure} /></form>`;
 }
 
 // ---- images

@@ -10,7 +10,7 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries, revisions
+from swarmlet.coordinator.store import queries, revisions, rows
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
 from swarmlet.coordinator.store.command import Command
@@ -20,7 +20,7 @@ from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Stee
 from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, begun, sized, waiting_rollout
+from swarmlet.model.rollout import Dropped, Phase, begun, sized, waiting_rollout
 from swarmlet.model.spec import Mode
 
 
@@ -28,6 +28,8 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     """Change the workloads of an application; stopped workloads free their names first."""
     for workload_id in command.stop:
         stop(db, workload_id, effects)
+        if command.dropped:
+            _drop(db, workload_id, command.dropped, effects)
     for request in command.submit:
         submit(db, request, command, effects)
     for request in command.update:
@@ -36,6 +38,13 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
         steer(db, rollout_change, effects)
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
+
+
+def _drop(db: sqlite3.Connection, workload_id: str, dropped: Dropped, effects: Effects) -> None:
+    if (workload := queries.workload(db, workload_id)) and workload.rollout.dropped is not dropped:
+        rollout = rows.text(replace(workload.rollout, dropped=dropped))
+        db.execute("UPDATE workload SET rollout = ? WHERE workload_id = ?", (rollout, workload_id))
+        effects.workload(workload_id)
 
 
 def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> None:

@@ -243,8 +243,10 @@ def intent_of(command: AnyCommand) -> bytes:
     parts: list[object] = [kind, command.actor, command.intent]
     if not command.intent:
         excluded = _CHOSEN if kind in _CREATING_KINDS else {"key", "at_ms", "intent"}
+        fields = ((field, getattr(command, field)) for field in command.__struct_fields__)
+        # An unset field came later, and must not change the digest of an earlier command.
         parts += [
-            (field, getattr(command, field)) for field in command.__struct_fields__ if field not in excluded
+            (field, value) for field, value in fields if field not in excluded and value is not msgspec.UNSET
         ]
     return sha256(as_hashed(_encoder.encode(parts))).digest()
 

@@ -99,6 +99,9 @@ def _view(
     stops_work = kind is ProblemKind.NODES_DOWN and any(not one.running for one in workloads)
     # The parts of an application that only wait for the failed one, or went back with it, quote its reason.
     main = min(group, key=lambda one: (bool(one.cause.other), not one.cause.code, len(one.detail)))
+    if with_data := [one for one in group if one.has_data]:
+        more = [f"{len(with_data) - _NAMED} more nodes have data"] * (len(with_data) > _NAMED)
+        main = with_data[0]._replace(detail="; ".join((*(one.detail for one in with_data[:_NAMED]), *more)))
     return ProblemView(
         problem_id=sha256_hex(group[0].key.encode())[:8],
         kind=kind,
@@ -113,6 +116,7 @@ def _view(
         dismissed_by=dismissal.actor if dismissal else "",
         dismissed_ms=dismissal.at_ms if dismissal else None,
         cause=main.cause,
+        recoverable=tuple(one.node.name for one in with_data if one.node),
     )
 
 

@@ -32,6 +32,7 @@ class Symptom(NamedTuple):
         summary: Its own sentence, if its kind has none.
         cause: ``detail`` as data.
         old_key: The key under which ``75a9d9a9`` stored its dismissal, if that was another.
+        has_data: Whether its node is down with data of applications, which ``detail`` names.
     """
 
     key: str
@@ -45,6 +46,7 @@ class Symptom(NamedTuple):
     summary: str = ""
     cause: Cause = NO_CAUSE
     old_key: str = ""
+    has_data: bool = False
 
     @property
     def subject(self) -> str:

@@ -10,6 +10,7 @@ from swarmlet.coordinator.state.domains import local_names, proxy_addresses, sit
 from swarmlet.coordinator.state.retention import KEPT_MS, spent
 from swarmlet.link.network_messages import NodePort
 from swarmlet.model.network_spec import Domain
+from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Port
 from tests.fakes.network import pod, service
 from tests.unit.coordinator.domains.samples import PROXY, SHOP, with_proxy
@@ -50,7 +51,7 @@ def test_each_path_goes_to_the_workloads_of_the_first_application(rows, ended, s
 def test_a_stopped_workload_keeps_its_path_closed_and_is_not_deleted_meanwhile(rows, closed) -> None:
     named = with_proxy(Domain(SHOP))
     for row in rows:
-        named.run(replace(row, stopping=True))
+        named.run(replace(row, stopping=True, rollout=Rollout(dropped=Dropped.PRUNED)))
     assert [site.domain.path for site in named.state.directory.sites if site.is_closed] == closed
     assert (rows[0].workload_id in spent(named.cluster, 2 * KEPT_MS).workloads) == (not closed)
 

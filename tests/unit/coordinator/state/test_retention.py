@@ -16,6 +16,7 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import Prune, RemoveNode
 from swarmlet.coordinator.store.work_commands import SubmitWorkload
 from swarmlet.model.records import ClusterRecord
+from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
@@ -139,3 +140,10 @@ def test_whose_volumes_are_on_nodes_is_known_for_good() -> None:
         [ended("older", 1), ended("newer", 2)],
     )
     assert spent(found, NOW_MS).workloads == ("older",)
+
+
+@pytest.mark.parametrize("dropped", [None, *Dropped])
+def test_a_stopped_application_is_kept_until_it_is_removed(dropped: Dropped | None) -> None:
+    web = replace(workload("web", app="shop", stopping=True), rollout=Rollout(dropped=dropped))
+    found = cluster(workloads=[web], assignments=[ended("web", 1, AssignmentState.STOPPED)])
+    assert spent(found, NOW_MS).workloads == (("web",) if dropped else ())

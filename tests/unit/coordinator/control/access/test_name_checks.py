@@ -94,9 +94,13 @@ PLAIN = {
     "MigrateRequest": "replica leave_volumes",
     "MoveRequest": "replica",
     "BackupRequest": "keep",
-    "BackedUpRequest": "made_ms",
-    "RestoreRequest": "deployment replace only",
-    "FolderRestoreRequest": "replace",
+    "BackedUpRequest": "made_ms verified",
+    "RestoreRequest": "deployment replace only made_ms",
+    "FolderRestoreRequest": "replace dry_run",
+    "RestoreOptions": "replace dry_run",
+    "RecoverRequest": "dry_run",
+    "OffsiteRequest": "variables passphrase keep limit_upload",
+    "DownloadRequest": "before",
     "SecretRequest": "value update dry_run",
     "UserRequest": "kind role exec scope",
     "GrantRequest": "role exec scope",
@@ -353,3 +357,32 @@ async def test_no_token_mounts_a_folder_in_place(tmp_path) -> None:
         for path, body in (*requests, ("/v1/restores", {"deployment": requests[1][1], "trees": []})):
             status, text = await one.say("POST", path, body, token)
             assert (status, "at the local socket" in text) == (400, True), (path, text)
+
+
+async def test_a_limited_person_starts_and_removes_her_own_applications_alone(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        admin, cluster = await one.far.token("root2", Granted.ADMIN), one.far.parts.cluster
+        assert (await _deploy(one, one.token, "garden", {}))[0] == 200
+        assert (await _deploy(one, admin, "shop", {"name": "store"}))[0] == 200
+        for name, token in (("mine", one.token), ("store", admin)):
+            assert (await one.say("POST", f"/v1/workloads/{name}/stop", token=token))[0] == 200
+        for method, end in (("POST", "/start"), ("DELETE", "")):
+            assert (await one.say(method, f"/v1/applications/shop{end}"))[0] == 404
+            assert (await one.say(method, f"/v1/applications/garden{end}"))[0] == 200
+        dropped = [(row.spec.name, row.rollout.dropped) for row in cluster.workloads.values() if row.spec.app]
+        assert sorted(dropped, key=str) == [("mine", "removed"), ("mine", "removed"), ("store", None)]
+
+
+async def test_only_administrators_change_or_enter_the_workload_with_the_off_site_keys(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        admin, app = await one.far.token("root2", Granted.ADMIN), "swarmlet-offsite"
+        operator = await one.far.token("olga", Granted.OPERATOR, exec=True)
+        assert (await _deploy(one, admin, app, {"name": "offsite"}))[0] == 200
+        for method, path, body in (
+            ("POST", "/v1/deployments", {"app": app, "workloads": [BOX]}),
+            ("POST", "/v1/deployments", {"app": app, "workloads": [], "prune": True}),
+            ("POST", "/v1/workloads/offsite/one-off", {"command": ["env"]}),
+            ("POST", "/v1/workloads/offsite/stop", {}),
+            ("DELETE", f"/v1/applications/{app}", None),
+        ):
+            assert "only an administrator may" in (await one.say(method, path, body, operator))[1], path

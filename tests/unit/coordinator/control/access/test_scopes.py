@@ -64,6 +64,8 @@ OPEN = {
     ("POST", "/v1/workloads/{ref}/stop"),
     ("POST", "/v1/workloads/dry-run"),
     ("POST", "/v1/deployments"),
+    ("POST", "/v1/applications/{name}/start"),
+    ("DELETE", "/v1/applications/{name}"),
     ("POST", "/v1/deployments/images"),
     ("POST", "/v1/deployments/translation"),
     ("POST", "/v1/interpreters"),

@@ -1,0 +1,86 @@
+"""``stratoswarm start`` and ``rm``: start a stopped application again, and remove one."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterable
+
+from swarmlet.cli.admin.workloads.deploy import follow_changes
+from swarmlet.cli.output.confirm import agree
+from swarmlet.cli.output.for_each import with_each
+from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.render import Renderer
+from swarmlet.client import app_removal
+from swarmlet.client.api import Api
+from swarmlet.errors import Exit
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.names import few
+from swarmlet.model.sizes import amount
+from swarmlet.model.volume_list import VolumeView
+
+_APP = "the application, or a workload that belongs to none"
+
+
+def add_start(parser: Parser) -> None:
+    """Add the options of ``start``."""
+    add_common(parser)
+    parser.add_argument("app", nargs="+", metavar="APP", help=_APP)
+    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until it runs")
+    parser.set_defaults(run=start)
+
+
+def add_rm(parser: Parser) -> None:
+    """Add the options of ``rm``."""
+    add_common(parser)
+    parser.add_argument("app", nargs="+", metavar="APP", help=_APP)
+    parser.add_argument("--volumes", action="store_true", help="also delete its volumes, with all their data")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask before data is deleted")
+    parser.set_defaults(run=remove)
+
+
+def start(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Start stopped applications as they were deployed."""
+    started: list[ChangeView] = []
+
+    def start_one(name: str) -> None:
+        view = api.deployments.start(name)
+        changed = [item for item in view.items if item.change not in {Change.UNCHANGED, Change.GONE}]
+        for warning in view.warnings:
+            render.warn(warning)
+        render.out(name)
+        if not changed:
+            render.say(f"{name} is not stopped")
+        started.extend(changed)
+
+    code = with_each(args.app, start_one, render)
+    return code if args.detach else max(code, follow_changes(started, api, render, None))
+
+
+def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Remove applications; their data stays unless the user asks for it."""
+
+    def remove_one(name: str) -> None:
+        if args.volumes and not args.yes and (volumes := app_removal.volumes_of(api, name)):
+            what = f"{name} with the data in {_listed(volumes)}"
+            agree(
+                f"this deletes {what}",
+                f"delete {what}",
+                f"stratoswarm rm {name}  keeps the data",
+                api,
+                render,
+            )
+        kept = app_removal.remove(api, name, render, with_volumes=args.volumes)
+        render.out(name)
+        if kept:
+            render.say(
+                f"its data stays in {_listed(kept)}; to delete that too:  stratoswarm rm {name} --volumes"
+            )
+
+    return with_each(args.app, remove_one, render)
+
+
+def _listed(volumes: Iterable[VolumeView]) -> str:
+    return few(
+        [f"{one.service or one.workload}/{one.name} on {one.node} ({amount(one.size)})" for one in volumes],
+        10,
+    )

@@ -1,0 +1,43 @@
+"""Names what an uninstalled cluster leaves in the container engine, with the commands that remove it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator
+
+from swarmlet.client.docker import local_engine
+from swarmlet.identity.store import look_at
+from swarmlet.model import coordinator_paths
+from swarmlet.model.engines import usual_sockets
+from swarmlet.workloads.containers.identity import LABEL_NODE
+
+#: What each kind is to the user, and the words of the command that removes it, in the order that works.
+_KINDS = {
+    "container": ("containers stay, and go on running; to remove them", "rm --force"),
+    "network": ("networks stay; to remove them", "network rm"),
+    "volume": ("volumes stay, with their data; to delete them for good", "volume rm"),
+}
+
+
+def leftovers(directory: str) -> Iterator[str]:
+    """Yield a line for each kind of thing that the node of the cluster in ``directory`` has in an engine."""
+    identity = look_at(f"{os.path.realpath(directory)}/{coordinator_paths.NODE}")
+    if identity is None:
+        return
+    chosen = (
+        os.environ.get(name, "").removeprefix("unix://") for name in ("SWARM_DOCKER_HOST", "DOCKER_HOST")
+    )
+    paths = (
+        os.path.realpath(path) for path in (*chosen, *usual_sockets(os.getuid())) if path.startswith("/")
+    )
+    for path in dict.fromkeys(paths):
+        found = local_engine.labelled(path, f"{LABEL_NODE}={identity.memory.node_uid}") or {}
+        program = "podman" if "podman" in path else "docker"
+        if program == "docker" and path != os.path.realpath("/var/run/docker.sock"):
+            program += f" --host {shlex.quote(local_engine.address_of(path))}"
+        for kind, names in found.items():
+            if names:
+                yield f"{_KINDS[kind][0]}:  {program} {_KINDS[kind][1]} {shlex.join(names)}"
+        if any(found.values()):
+            yield f"images stay too, as other programs may use them; to list them:  {program} image ls"

@@ -1,0 +1,61 @@
+"""Removes an application, and with consent its volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+
+from swarmlet.client import applications, wait
+from swarmlet.client.api import Api
+from swarmlet.client.polling import wait_until
+from swarmlet.client.reporter import Reporter
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.model.names import to_node_name
+from swarmlet.model.volume_list import VolumeView
+
+
+def volumes_of(api: Api, name: str) -> list[VolumeView]:
+    """Return the volumes of an application, or of the workload of this name that has none."""
+    items = api.volumes.list().items
+    of_app = [one for one in items if one.app and one.app in {name, to_node_name(name)}]
+    return of_app or [one for one in items if not one.app and one.workload == name]
+
+
+def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> list[VolumeView]:
+    """Remove an application once it has ended, and return its volumes that stay.
+
+    Raises:
+        SwarmletError: There is no such application, it does not end, or a volume cannot be removed.
+    """
+    if with_volumes:
+        api.volumes.list()  # refuses a user who may not remove them, before anything has changed
+    removed = api.deployments.remove(name)
+    applications.remove_objects(filter(None, [removed.app]), api)
+    for change in removed.items:
+        fetch = partial(api.workloads.get, change.workload_id)
+        limit = fetch().spec.stop_grace_s + wait.PLACE_S
+        wait_until(fetch, wait.is_over, timeout_s=limit, late=partial(wait.late, limit), say=reporter.say)
+    try:
+        names = {change.name for change in removed.items}
+        volumes = [
+            one for one in api.volumes.list().items if one.workload in names and one.app == removed.app
+        ]
+    except SwarmletError as refusal:
+        if refusal.code != Code.OUTSIDE_THE_SCOPE:
+            raise
+        return []
+    if with_volumes:
+        _remove_volumes(api, volumes)
+    return [] if with_volumes else volumes
+
+
+def _remove_volumes(api: Api, volumes: Iterable[VolumeView]) -> None:
+    """Remove all that can be removed, old copies first; then raise the first failure."""
+    failures = []
+    for volume in sorted(volumes, key=lambda one: (not one.leftover, one.used_ms)):
+        try:
+            api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)
+        except SwarmletError as failure:
+            failures.append(failure)
+    if failures:
+        raise failures[0]

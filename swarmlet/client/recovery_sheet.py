@@ -1,0 +1,90 @@
+"""Writes and reads the recovery sheet: all that is needed to start again from the off-site copies. Pure.
+
+The sheet is a script for a shell. Its comments are the instructions, and its commands set the variables.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from swarmlet.model.backup_layout import CLUSTER
+from swarmlet.model.offsite_workload import CONTENT, DATA, SSH_KEY, SSH_OPTIONS, file_lines
+
+_PASSPHRASE: Final = "CLUSTER_PASSPHRASE"  # noqa: S105 - a name
+_VARIABLES, _END = "# The passwords and keys:\n", "# End of the passwords and keys.\n"
+
+_INSTRUCTIONS: Final = """\
+# Recovery sheet of the Swarmlet cluster {name}
+#
+# Keep this file away from the cluster's machines. Without it nobody can restore the off-site copies.
+# With it anybody can read and delete them.
+#
+# If all machines are lost, install restic (0.17 or newer) and stratoswarm on a new one. Put this file
+# into an empty folder there, as recovery.txt, and run these commands in that folder, in one shell.
+#
+# 1. Download the backups:
+#
+#      . ./recovery.txt
+#      restic restore latest:{data}/{folder} --host {cluster_id} --target backups
+#
+# 2. Restore the cluster, with its secrets and users, and start it:
+#
+#      (umask 077; printf '%s\\n' "${passphrase}" >passphrase.txt)
+#      newest=$(ls backups/{cluster}-*.tar | tail -n 1)
+#      stratoswarm cluster restore "$newest" --passphrase-file passphrase.txt
+#      rm passphrase.txt
+#      stratoswarm up --detach
+#
+# 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
+#    prints the command.
+#
+# 4. Restore each application from its newest file in backups. Replace APP by its name, and NODE by one
+#    that is ready in the list:
+#
+#      stratoswarm nodes ls
+#      stratoswarm volume restore "$(ls backups/APP-[0-9]*Z.tar | tail -n 1)" --to NODE --replace
+#
+# 5. Remove the old nodes with stratoswarm nodes rm, share a folder for new backups, and turn the copies
+#    on again with stratoswarm offsite on. It finds its passwords in this file.
+#
+# For earlier copies, list them with restic snapshots, and put an id in place of "latest" in step 1.
+# Further folders are in {data} too: restic restore latest:{data}/NAME --host {cluster_id} --target NAME
+
+"""
+
+
+class Keys(NamedTuple):
+    """The variables of restic, and the passphrase of the cluster's own backup."""
+
+    variables: Mapping[str, str]
+    passphrase: str
+
+    def __repr__(self) -> str:
+        """Return no value: tracebacks and logs may hold this."""
+        return "Keys(...)"
+
+
+def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, folder: str) -> str:
+    """Return the text of the sheet."""
+    name = " ".join(cluster_name.split())
+    text = _INSTRUCTIONS.format(
+        name=name, cluster_id=cluster_id, folder=folder, data=DATA, cluster=CLUSTER, passphrase=_PASSPHRASE
+    )
+    lines = [f"export {one}={shlex.quote(value)}\n" for one, value in keys.variables.items()]
+    text += "".join((_VARIABLES, *lines, f"{_PASSPHRASE}={shlex.quote(keys.passphrase)}\n", _END))
+    text += file_lines(keys.variables)
+    if SSH_KEY + CONTENT in keys.variables:
+        text += f'restic() {{ command restic -o "sftp.args={SSH_OPTIONS}" "$@"; }}\n'
+    return text
+
+
+def keys_in(sheet: str) -> Keys | None:
+    """Return the keys in a text; ``None`` if it is no recovery sheet."""
+    try:
+        words = shlex.split(sheet.partition(_VARIABLES)[2].rpartition(_END)[0])
+    except ValueError:
+        return None
+    values = {name: value for name, sign, value in (word.partition("=") for word in words) if sign}
+    return Keys(values, passphrase) if (passphrase := values.pop(_PASSPHRASE, "")) else None

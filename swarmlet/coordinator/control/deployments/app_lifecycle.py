@@ -1,0 +1,74 @@
+"""Starts a stopped application again, and removes an application."""
+
+from __future__ import annotations
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.name_checks import refuse_offsite
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments.stored_requests import stored_request
+from swarmlet.coordinator.state.names import has_failed, oldest_first
+from swarmlet.coordinator.store.work_commands import Deploy
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.names import to_node_name
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Dropped
+from swarmlet.model.workload import is_service
+
+
+async def start(context: Context, name: str) -> DeploymentView:
+    """Deploy the stopped workloads of an application as they were, with the same images."""
+    cluster = context.services.cluster
+    newest = {row.spec.own_name: row for row in _workloads(context, name, "start")}
+    rows = [row for row in newest.values() if not row.rollout.dropped]
+    if not rows:
+        raise invalid_request(
+            f"{name} was removed", "deploy its file again; it finds the volumes that it had"
+        )
+    ended = {
+        row.spec.own_name
+        for row in rows
+        if row.stopping or (is_service(row.spec) and has_failed(cluster, row))
+    }
+    return await deploy.deploy(context, stored_request(cluster, rows, ended))
+
+
+async def remove(context: Context, name: str) -> DeploymentView:
+    """Stop all workloads of an application, and take them from the lists. Its volumes stay."""
+    rows = _workloads(context, name, "rm")
+    refuse_offsite(context.access, (row.spec for row in rows))
+    app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
+    await context.writer.apply(
+        Deploy(
+            at_ms=context.now_ms(),
+            actor=context.actor,
+            key=context.key,
+            app=app,
+            stop=ids,
+            dropped=Dropped.REMOVED,
+        )
+    )
+    newest = {row.spec.name: row.workload_id for row in rows}
+    items = (
+        ChangeView(name=unique, change=Change.REMOVE, workload_id=item) for unique, item in newest.items()
+    )
+    return DeploymentView(app=app, items=tuple(items))
+
+
+def _workloads(context: Context, name: str, command: str) -> list[WorkloadRecord]:
+    """Return all workloads of an application, the oldest first; or those of a name that has no application.
+
+    Raises:
+        SwarmletError: ``SWL-504``: there is none; ``SWL-608``: the name is that of a part of an application.
+    """
+    cluster = context.services.cluster
+    own = (row for row in oldest_first(cluster, "") if row.spec.name == name and not row.spec.one_off)
+    if rows := oldest_first(cluster, name) or oldest_first(cluster, to_node_name(name) or name) or [*own]:
+        return rows
+    row = lookup.workload(context, name)
+    if not row.spec.app:  # a beginning of its name is not enough
+        raise error(Code.AMBIGUOUS, name=name, matches=row.spec.name)
+    raise invalid_request(
+        f"{name} is a part of the application {row.spec.app}", f"stratoswarm {command} {row.spec.app}"
+    )

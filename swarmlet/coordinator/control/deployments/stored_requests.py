@@ -1,0 +1,22 @@
+"""Makes the request that deploys some workloads of an application again, as the cluster has them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.redeploy_request import deployment_of
+from swarmlet.model.requests import DeployRequest
+
+
+def stored_request(
+    cluster: ClusterState, rows: Sequence[WorkloadRecord], names: Collection[str]
+) -> DeployRequest:
+    """Return the request for the workloads with these own names; the other ``rows`` stay as they are."""
+    specs = [replace(cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted)) for row in rows]
+    idle = tuple(row.spec.own_name for row in rows if row.spec.own_name not in names or not row.wanted)
+    return replace(deployment_of(specs), idle=idle or UNSET)

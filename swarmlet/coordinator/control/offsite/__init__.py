@@ -1,0 +1,1 @@
+"""Copies backups off site with restic, which runs as a workload."""

@@ -1,0 +1,134 @@
+"""Turns the off-site copies on and off, shows their state, and creates the tasks that run restic once."""
+
+from __future__ import annotations
+
+import time
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import volumes
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import app_lifecycle, deploy
+from swarmlet.coordinator.control.offsite.timing import copier_of, is_running, last_run
+from swarmlet.coordinator.control.workloads import submissions
+from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.work_commands import SetSecret, SteerWorkload
+from swarmlet.coordinator.transfers.backups import lender_of, lenders_of
+from swarmlet.errors import invalid_request
+from swarmlet.model import offsite_workload
+from swarmlet.model.backups import FetchRequest
+from swarmlet.model.membership import NodeState
+from swarmlet.model.offsite import (
+    OFFSITE_APP,
+    PASSWORD,
+    REPOSITORY,
+    DownloadRequest,
+    OffsiteRequest,
+    OffsiteView,
+    without_password,
+)
+from swarmlet.model.offsite_workload import NO_REPOSITORY, PASSPHRASE, WRONG_PASSWORD
+from swarmlet.model.pins import is_pinned_to
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.views import WorkloadView
+
+_MEANINGS = {
+    NO_REPOSITORY: "there is no repository at that address any more",
+    WRONG_PASSWORD: "the password of the repository is wrong",
+}
+
+
+async def status(context: Context) -> OffsiteView:
+    """Return where copies go, and how the last one went."""
+    cluster = context.services.cluster
+    if (row := copier_of(cluster)) is None:
+        return OffsiteView(on=False)
+    spec, last, good = (
+        cluster.whole_spec(row.workload_id),
+        last_run(cluster, row),
+        last_run(cluster, row, good=True),
+    )
+    node = next((node for node in cluster.nodes.values() if is_pinned_to(spec, node)), None)
+    failure = (_MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
+    if node is None or node.state is not NodeState.READY:
+        failure = f"{node.name} is {node.state.in_words}" if node else "its node was removed"
+    return OffsiteView(
+        on=True,
+        repository=without_password(spec.env.get(REPOSITORY, "")),
+        node=node.name if node else "",
+        folders=tuple(folder.name for folder in spec.folders or ()),
+        workload_id=row.workload_id,
+        is_running=is_running(cluster, row),
+        copied_ms=good.ended_ms if good else None,
+        failure=failure or row.pending_reason,
+    )
+
+
+async def prepare(context: Context, request: OffsiteRequest) -> WorkloadView:
+    """Create the task that opens the repository, or creates it; copies never create one."""
+    return await submissions.submit(
+        context, offsite_workload.open_task(request, _node_for(context, request).node_uid)
+    )
+
+
+async def turn_on(context: Context, request: OffsiteRequest) -> OffsiteView:
+    """Keep the passphrase of the cluster's backup, and deploy the workload that makes the copies."""
+    cluster, node = context.services.cluster, _node_for(context, request)
+    await _keep_passphrase(context, request.passphrase)
+    await deploy.deploy(
+        context, offsite_workload.copy_deployment(request, cluster.cluster.cluster_id, node.node_uid)
+    )
+    row = copier_of(cluster)
+    if row and (loss_of(cluster, row, 0) or home_of(cluster, row, 0) not in (None, node)):  # only a cache
+        steer = deploy.steer_of(row, replace(row.rollout, left=volumes.left(cluster, row, [0])))
+        await context.writer.apply(SteerWorkload(at_ms=context.now_ms(), actor=context.actor, steer=steer))
+    return await status(context)
+
+
+async def turn_off(context: Context) -> OffsiteView:
+    """Stop making copies. Nothing is deleted off site."""
+    if copier_of(context.services.cluster):
+        await app_lifecycle.remove(context, OFFSITE_APP)
+    return OffsiteView(on=False)
+
+
+async def download(context: Context, request: DownloadRequest) -> WorkloadView:
+    """Create the task that brings a backup back into its folder."""
+    cluster = context.services.cluster
+    if (row := copier_of(cluster)) is None:
+        raise invalid_request("off-site copies are off", "stratoswarm offsite on URL")
+    before = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(request.before))
+    return await submissions.submit(
+        context, offsite_workload.download_task(cluster.whole_spec(row.workload_id), request.app, before)
+    )
+
+
+def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
+    """Return the node that lends the folders, or say what it lacks to run restic."""
+    cluster = context.services.cluster
+    if not (request.variables.get(REPOSITORY) and request.variables.get(PASSWORD)):
+        raise invalid_request(f"the variables need {REPOSITORY} and {PASSWORD}", "stratoswarm offsite on URL")
+    node = lender_of(cluster, FetchRequest(folder=request.folder, node=request.node))
+    for folder in request.also:
+        if not lenders_of(cluster, folder, node.name):
+            hint = f"start its agent with  SWARM_FOLDERS={request.folder}=/PATH,{folder}=/PATH"
+            raise invalid_request(f"{node.name} does not lend a folder named {folder}", hint)
+    if lacking := [word for word in ("docker", "root") if word not in node.capabilities]:
+        detail = f"{node.name} has to run restic in a container, as root so that it can read the backups"
+        raise invalid_request(detail, f"stratoswarm nodes grant {node.name} --allow {','.join(lacking)}")
+    return node
+
+
+async def _keep_passphrase(context: Context, passphrase: str) -> None:
+    now_ms, before = context.now_ms(), await context.reader.read(queries.secret, PASSPHRASE)
+    await context.writer.apply(
+        SetSecret(
+            at_ms=now_ms,
+            actor=context.actor,
+            name=PASSPHRASE,
+            version=max(now_ms, before.version + 1) if before else now_ms,
+            value=context.services.keys.seal(passphrase.encode(), "secret", PASSPHRASE),
+        )
+    )

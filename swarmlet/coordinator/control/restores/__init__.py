@@ -1,0 +1,1 @@
+"""Restores applications from their backups, and recovers those of a lost node."""

@@ -1,0 +1,243 @@
+"""Restores a backup that is in a lent folder or was uploaded, as a job of the coordinator."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from swarmlet.coordinator.control import lookup, transfers
+from swarmlet.coordinator.control.contents import Incoming
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.images import pushed
+from swarmlet.coordinator.control.restores.placement import Restore
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.transfers import backup_sources, node_copy
+from swarmlet.coordinator.transfers.backup_sources import BackupSource
+from swarmlet.coordinator.transfers.backup_upload import BackupUpload
+from swarmlet.coordinator.transfers.backups import PATIENCE_S, lender_of
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import BackupsTarget, FetchTarget, InstallTarget, ReceiveTarget, VolumesPart
+from swarmlet.model.backups import (
+    BackupList,
+    BackupView,
+    FetchRequest,
+    FolderRestoreRequest,
+    RestoreOptions,
+    RestorePlan,
+    RestoreRequest,
+    TransferList,
+    UploadView,
+)
+from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.names import few
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.requests import DeployRequest, ImageRequest
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.transfer.backup_folder import BACKUP_NAME, MOST_LISTED
+from swarmlet.transfer.restore import restore
+from swarmlet.transfer.restore_choices import check_options
+
+#: Seconds in which a node deletes what it has received of a restore that was cancelled.
+_DISCARD_S: Final = 10.0
+
+
+async def listing(context: Context, request: FetchRequest) -> BackupList:
+    """List the backups in a lent folder, as its node names them."""
+    try:
+        lender = lender_of(context.services.cluster, request)
+    except SwarmletError as failure:
+        if failure.code != Code.TRANSFER_FAILED:
+            raise
+        detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
+        raise invalid_request(detail, "bring that node back, or choose another folder") from None
+    steps, items = context.services.transfers.steps, []
+    for name, size in (
+        await steps.ask(lender.node_uid, BackupsTarget(request.folder), dict[str, int])
+    ).items():
+        if found := BACKUP_NAME.fullmatch(name):
+            with contextlib.suppress(ValueError):  # its digits are no time
+                made_s = int(datetime.fromisoformat(found[2]).timestamp())
+                items.append(BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size))
+    return BackupList(items=tuple(items[:MOST_LISTED]))
+
+
+def opened(
+    context: Context, lender: NodeRecord, wanted: FetchTarget, job: Job
+) -> contextlib.AbstractAsyncContextManager[BackupSource]:
+    """Return a backup of a lent folder for a block, once it was found whole."""
+    parts = context.services.transfers
+    return backup_sources.in_folder(parts.steps, lender, wanted, parts.scratch, job)
+
+
+async def from_folder(context: Context, ref: str, request: FolderRestoreRequest) -> TransferList:
+    """Begin to restore the backup with this name, or the last one of the application with this name."""
+    if repeated := context.services.transfers.jobs.find(context.key):
+        return TransferList(items=(repeated.view,))
+    _check(context, request)
+    wanted, lender = FetchTarget(ref[:255], request.folder), lender_of(context.services.cluster, request)
+    app = _app_of(wanted.name)
+    await transfers.record(context, wanted.name, f"volume restore --folder {request.folder}", lender.name)
+
+    async def work(job: Job) -> None:
+        async with opened(context, lender, wanted, job) as source:
+            inside = source.summary.manifest.name
+            if inside != app and request.replace and not (request.name or request.dry_run):
+                detail = f"the file is named after {app}, and has another application: {inside}"
+                raise invalid_request(detail, f"to restore that one, add  --as {inside}")
+            await run(context, source, request, job)
+
+    return transfers.start_job(context, f"the restore of {app}", (), work, can_cancel=True)
+
+
+async def add_upload(
+    context: Context, name: str, offset: int, size: int | None, body: Incoming
+) -> UploadView:
+    """Add a part of a backup of ``size`` bytes; the first part replaces an earlier upload."""
+    if size is None or body.length is None or offset + body.length > size:
+        raise invalid_request("size is missing, or less than what was sent", "size=1048576")
+    upload = _upload(context)
+    if not offset:
+        upload.begin(name, size)
+    with upload.opened(name, whole=False) as file, contextlib.closing(body.tap()) as tap:
+        while True:
+            await tap.ready()
+            held = await asyncio.to_thread(upload.write, file, offset + body.length - tap.left, tap.pieces())
+            if not tap.left or tap.is_cut or held < offset:
+                return UploadView(held=held)
+
+
+async def from_upload(context: Context, name: str, options: RestoreOptions) -> TransferList:
+    """Begin to restore the uploaded backup. It stays after a dry run or a failure, for another try."""
+    if repeated := context.services.transfers.jobs.find(context.key):
+        return TransferList(items=(repeated.view,))
+    _check(context, options)
+    upload = _upload(context)
+    upload.opened(name, whole=True).close()
+
+    async def work(job: Job) -> None:
+        with upload.opened(name, whole=True) as file:
+            await run(context, await backup_sources.in_file(file, name, job), options, job)
+        if not options.dry_run:
+            upload.drop()
+
+    return transfers.start_job(context, f"the restore of {_app_of(name)}", (), work, can_cancel=True)
+
+
+def _upload(context: Context) -> BackupUpload:
+    parts = context.services.transfers
+    parts.upload = parts.upload or BackupUpload(parts.scratch.parent, context.services.clock)
+    return parts.upload
+
+
+def _app_of(name: str) -> str:
+    return found[1] if (found := BACKUP_NAME.fullmatch(name)) else name
+
+
+def _check(context: Context, options: RestoreOptions) -> None:
+    check_options(options)
+    if options.to:
+        lookup.member_named(context, options.to)
+
+
+async def run(
+    context: Context,
+    source: BackupSource,
+    options: RestoreOptions,
+    job: Job,
+    guard: Callable[[], None] = lambda: None,
+) -> None:
+    """Restore a backup within a job; ``guard`` may raise just before anything changes."""
+    target = _Target(context, source, job, guard)
+    try:
+        restored = await restore(source.summary, options, target)
+    except asyncio.CancelledError:
+        if job.is_cancelled:
+            await target.discard()
+        raise
+    if options.dry_run:
+        job.report(f"{source.summary.file} can be restored")
+    else:
+        job.view = msgspec.structs.replace(job.view, restored=restored.name)
+        job.report(f"{source.summary.file} is in place on {few(restored.nodes, 3)}")
+
+
+@dataclasses.dataclass
+class _Target:
+    """The cluster for one restore (``transfer/restore.py``)."""
+
+    context: Context
+    source: BackupSource
+    job: Job
+    guard: Callable[[], None]
+    #: The name of the transfer to each node, by the node's uid.
+    begun: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    def say(self, text: str) -> None:
+        self.job.note(text)
+
+    def warn(self, text: str) -> None:
+        self.job.warn(text)
+
+    def in_place(self, deployment: DeployRequest) -> DeployRequest:
+        detail = (
+            f"{deployment.app} mounts folders in place, which only the command line on its machine may permit"
+        )
+        hint = f"stratoswarm volume restore {self.source.summary.file} --folder FOLDER"
+        raise error(Code.REQUEST_REFUSED, detail=detail, hint=hint, needs_client="yes")
+
+    async def _checked(self, request: RestoreRequest) -> Restore:
+        return await Restore.checked(
+            self.context, request, partial(self.context.services.transfers.jobs.extend, self.job)
+        )
+
+    async def plan(self, request: RestoreRequest) -> RestorePlan:
+        return (await self._checked(request)).plan()
+
+    async def running(self) -> Iterable[WorkloadSpec]:
+        cluster = self.context.services.cluster
+        return [row.spec for row in cluster.workloads.values() if not is_over(cluster, row)]
+
+    async def images(self) -> Mapping[str, str]:
+        return {image.name: image.digest for image in await self.context.reader.read(queries.images)}
+
+    async def upload(self, digest: str, size: int) -> None:
+        self.job.report("copies the application's files")
+        await self.source.store_upload(self.context.services.transfers.steps, digest, size)
+
+    async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:
+        steps, record = self.context.services.transfers.steps, lookup.member_named(self.context, node)
+        self.begun[record.node_uid] = transfer
+        self.job.report(f"copies to {node}")
+        receiver = backup_sources.unless_down(steps, record, ReceiveTarget(transfer))
+        async with steps.watching(record.node_uid, transfer, self.job.progress):
+            await node_copy.copy(
+                self.source.sender(VolumesPart(dict(trees))), receiver, steps.clock, PATIENCE_S
+            )
+
+    async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
+        self.guard()
+        with self.job.past_cancelling():
+            for name, digest in images.items():
+                own = dataclasses.replace(self.context, key=f"{self.context.key} {name}")
+                await pushed.push(own, ImageRequest(name=name, digest=digest))
+            work = await (await self._checked(request)).recorded(self.guard)
+            await work(self.job)
+        return self.job.view.changes
+
+    async def discard(self) -> None:
+        """Let the nodes delete what they have received."""
+        for node_uid, transfer in self.begun.items():
+            with contextlib.suppress(SwarmletError, TimeoutError):
+                async with asyncio.timeout(_DISCARD_S):
+                    await self.context.services.transfers.steps.change_volumes(
+                        node_uid, InstallTarget(transfer)
+                    )

@@ -1,0 +1,234 @@
+"""Chooses the nodes for the volumes of a restore, and puts these in place once they have arrived."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.contents import refuse_missing
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import deploy, file_volumes
+from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
+from swarmlet.coordinator.control.deployments.stored_requests import stored_request
+from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.transfers import record, start_job
+from swarmlet.coordinator.nodes.image_requests import fetch_image
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.transfers import backups, pins, restore_plans
+from swarmlet.coordinator.transfers.application_lookup import application_of
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import InstallTarget, Owner
+from swarmlet.model.backup_layout import VOLUMES
+from swarmlet.model.backups import (
+    RestorePlan,
+    RestoreRequest,
+    TransferList,
+)
+from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.names import to_node_name
+from swarmlet.model.pulls import Finding
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.workload import WorkloadSpec
+
+#: The replicas of a restore, by the uids of their nodes.
+Places = dict[str, list[Owner]]
+
+
+async def restore(context: Context, request: RestoreRequest) -> RestorePlan | TransferList:
+    """Choose the nodes for a restore, or begin it once its volumes are there."""
+    jobs = context.services.transfers.jobs
+    if repeated := jobs.find(context.key):
+        return TransferList(items=(repeated.view,))
+    checked = await Restore.checked(context, request, jobs.refuse_busy)
+    if request.deployment.dry_run:
+        return checked.plan()
+    workloads = (spec.name for spec in checked.specs)
+    return start_job(context, f"the restore of {checked.name}", workloads, await checked.recorded())
+
+
+class Restore(NamedTuple):
+    """A request for a restore that the cluster takes.
+
+    Attributes:
+        context: The sender.
+        request: The request, with the pins that it needs.
+        specs: Its workloads.
+        owners: The replica for each of its trees.
+        notes: The pins that change.
+    """
+
+    context: Context
+    request: RestoreRequest
+    specs: Sequence[WorkloadSpec]
+    owners: dict[str, Owner]
+    notes: tuple[str, ...]
+
+    @classmethod
+    async def checked(
+        cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
+    ) -> Restore:
+        """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
+        cluster, deployment = context.services.cluster, request.deployment
+        specs = await deploy.checked_specs(context, deployment)
+        if not specs:
+            raise invalid_request("the restore has no workload", "restore another backup")
+        file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
+        owners = restore_plans.owners_of(cluster, specs, request.trees)
+        claim(spec.name for spec in specs)
+        if not request.replace:
+            restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
+        return await cls(context, request, specs, owners, ()).with_pins()
+
+    async def with_pins(self) -> Restore:
+        """Return this restore without the pins that would keep a workload from its data."""
+        context, request, specs, owners, _ = self
+        cluster, wanted, deployment = context.services.cluster, self._wanted, request.deployment
+        if request.only and (rows := _current_rows(cluster, specs)):  # their versions stay
+            running = {row.spec.name: row.spec for row in rows}
+            specs = [running.get(spec.name, spec) for spec in specs]
+            nodes = pins.new_pins(cluster, specs, owners.values(), wanted)
+            changed = stored_request(cluster, application_of(cluster, rows[0]).workloads, nodes.keys())
+            deployment = replace(changed, dry_run=deployment.dry_run)
+        else:
+            nodes = pins.new_pins(cluster, specs, owners.values(), wanted)
+        if wanted is None and not nodes:
+            seat_for(cluster, pool_of(cluster), request.deployment.app, self.specs)
+        if not nodes:
+            return self
+        request = replace(request, deployment=pins.pinned(deployment, nodes))
+        repinned = await deploy.checked_specs(context, request.deployment)
+        return Restore(context, request, repinned, owners, pins.notes_of(specs, nodes))
+
+    @property
+    def _wanted(self) -> NodeRecord | None:
+        return lookup.member_named(self.context, self.request.node) if self.request.node else None
+
+    @property
+    def name(self) -> str:
+        """The name of the application."""
+        return self.request.deployment.app or self.specs[0].name
+
+    @property
+    def transfer(self) -> str:
+        """The name under which nodes receive the volumes."""
+        return to_node_name(f"restore-{self.name}") or ""
+
+    def plan(self) -> RestorePlan:
+        """Choose the node for each tree."""
+        context, request, specs, owners, notes = self
+        cluster = context.services.cluster
+        nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
+        if request.only:
+            restore_plans.refuse_parting(cluster, specs, owners, nodes)
+        return RestorePlan(
+            name=self.transfer, nodes={tree: node.name for tree, node in nodes.items()}, notes=notes
+        )
+
+    async def recorded(self, guard: Callable[[], None] = lambda: None) -> Callable[[Job], Awaitable[None]]:
+        """Record the restore, and return the work that puts the received volumes in place and deploys.
+
+        The work calls ``guard`` before it stops anything, which raises to prevent that.
+        """
+        context, request, specs, owners, _ = self
+        await refuse_missing(context, specs)
+        places: Places = {}
+        for tree in sorted(owners.keys() & request.nodes.keys()):
+            node = lookup.member_named(context, request.nodes[tree])
+            places.setdefault(node.node_uid, []).append(owners[tree])
+        await record(context, self.name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
+        return partial(_put_in_place, self, places, guard)
+
+
+def _current_rows(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> list[WorkloadRecord]:
+    return list(filter(None, (restore_plans.current_workload(cluster, spec) for spec in specs)))
+
+
+async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], None], job: Job) -> None:
+    """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
+    context, request, specs, _, changed_pins = checked
+    steps, cluster = context.services.transfers.steps, context.services.cluster
+    is_kept = request.only and bool(_current_rows(cluster, specs)) and not changed_pins
+    found = () if is_kept else await _fetch_images(context, request, specs, places, job)
+    guard()
+    rows = _current_rows(cluster, specs)
+    replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
+    restored: list[str] = []
+    try:
+        async with steps.holding(replicas, "its data is restored"):
+            for node_uid, owners in places.items():
+                job.report(f"{cluster.called(node_uid)} writes the volumes")
+                install = InstallTarget(
+                    checked.transfer,
+                    VOLUMES,
+                    tuple(owners),
+                    steps.clock.wall_ms(),
+                    backed_up_ms=request.made_ms or 0,
+                )
+                losses = await steps.change_volumes(node_uid, install)
+                restored.append(cluster.called(node_uid))
+                job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
+                job.warn(*filter(None, [backups.why_inexact(cluster, cluster.nodes[node_uid])]))
+            await steps.send_to(restore_plans.followers(rows, places))
+            if is_kept:  # an earlier version may not read the volumes that stay
+                items = tuple(
+                    ChangeView(
+                        name=shown_name(cluster, row.spec),
+                        change=Change.UNCHANGED,
+                        workload_id=row.workload_id,
+                    )
+                    for row in rows
+                )
+            else:
+                items = (await deploy.deploy(context, replace(request.deployment, found=found))).items
+            await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
+            await steps.begin_waiting(() if request.only else (row.workload_id for row in rows))
+    except SwarmletError as failure:
+        if not restored:
+            raise
+        raise error(
+            Code.RESTORE_UNFINISHED, name=job.view.name, detail=failure.what, nodes=", ".join(restored)
+        ) from failure
+    versions = {row.workload_id: row.version for row in cluster.workloads.values()}
+    changes = (replace(change, version=versions.get(change.workload_id, 0)) for change in items)
+    job.view = replace(job.view, changes=tuple(changes))
+    job.report("the volumes are in place")
+
+
+async def _fetch_images(
+    context: Context, request: RestoreRequest, specs: Sequence[WorkloadSpec], places: Places, job: Job
+) -> tuple[Finding, ...]:
+    """Bring the images of a restore to the nodes of its volumes; return the digests that they go by.
+
+    Raises:
+        SwarmletError: A node cannot have an image.
+    """
+    found: list[Finding] = []
+    for spec in specs:
+        found += (
+            replace(one, name=spec.name)
+            for one in request.deployment.found or ()
+            if one.name == spec.own_name
+        )
+        pinned = pull_rules.with_findings(spec, found, 0)
+        nodes = {
+            uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
+        }
+        for node_uid in nodes if spec.kind.needs_engine else ():
+            job.report(f"{context.services.cluster.called(node_uid)} fetches the images")
+            fetched = await fetch_image(context.services.members, node_uid, pinned)
+            if fetched.failure is not None:
+                raise fetched.failure
+            if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
+                job.warn(
+                    f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
+                    " from no registry, and means another one on"
+                    f" {context.services.cluster.called(node_uid)}."
+                    " To keep an image in backups, deploy it after  stratoswarm image push IMAGE"
+                )
+    return tuple(found)

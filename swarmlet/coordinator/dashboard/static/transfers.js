@@ -1,0 +1,52 @@
+// The backups, restores and moves that the coordinator carries out, and the choices that their forms share.
+import { html, useEffect } from "./vendor/preact.js";
+import { useTopic } from "./wire.js";
+import { Advice, Failure, inOrder, size, useAnswer, useChange, useMay } from "./parts.js";
+
+const TRANSFER_MS = 1000;
+const REFUSED = "SWL-608";
+const DAMAGED = "SWL-573";
+
+/** Returns the last transfers as rows, what asks for them at once, and their list; `ended` is called when none is under way any more. */
+export function useTransfers(ended) {
+  const [transfers, , again] = useAnswer("/v1/transfers");
+  const items = transfers?.items || [];
+  const isBusy = items.some((one) => !one.ended);
+  useEffect(() => {
+    const id = isBusy && setInterval(again, TRANSFER_MS);
+    return () => { if (id) { clearInterval(id); ended(); } };
+  }, [isBusy]);
+  return [html`<div aria-live="polite">${items.length > 0 && html`<ul class="rows">
+    ${items.slice(-3).reverse().map((one) => html`<${Transfer} key=${one.id} of=${one} again=${again} />`)}</ul>`}</div>`, again, items];
+}
+
+/** One transfer, with its progress and a way to cancel it. */
+export function Transfer({ of: one, again }) {
+  const [change, failure] = useChange();
+  const isAdmin = useMay()("admin");
+  const cancel = async () => await change("DELETE", `/v1/transfers/${one.id}`, {}) && again();
+  return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
+    ${" "}<strong>${one.name}</strong>${one.code && " has failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
+    ${one.size > 0 && html` <progress aria-label=${one.name} value=${one.done} max=${one.size} /> <span aria-hidden="true">${size(one.done)} of ${size(one.size)}</span>`}
+    ${one.can_cancel && isAdmin && html` <button type="button" aria-label="Cancel ${one.name}" onClick=${cancel}>Cancel</button>`}
+    ${one.recovery?.length === 0 && one.notes.length > 0 && html`<p class="quiet">${one.notes.join("; ")}</p>`}
+    ${adviceFor(one) && html`<${Advice} text=${adviceFor(one)} />`}<${Failure} why=${failure} /></li>`;
+}
+
+const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose an earlier backup" : one.fields.hint);
+
+/** A form has a choice where the command has `--to`. */
+const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another device, such as $1"));
+
+/** Returns a title and a request for each node of each folder; folders that are named for backups come first. */
+export const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
+  .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
+
+export const NoFolder = () => html`<p>No device lends a folder for backups. To lend one, start the agent of a device with <code>SWARM_FOLDERS=backups=/mnt/disk</code>.</p>`;
+
+/** Returns the names of the devices that take work, once they are known. */
+export function useTakers(fits = () => true) {
+  const { rows } = useTopic("node-states");
+  const takes = (node) => node.state === "ready" && node.availability === "active" && fits(node);
+  return rows && [...rows.values()].filter(takes).map((node) => node.name).sort(inOrder);
+}

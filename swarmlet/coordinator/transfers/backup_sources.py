@@ -1,0 +1,181 @@
+"""Opens the backup of a restore that the coordinator carries out, and reads its parts."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+import tempfile
+from collections.abc import AsyncIterator, Callable, Iterator
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import IO, Final, NamedTuple
+
+import msgspec
+
+from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.transfers import node_copy
+from swarmlet.coordinator.transfers.backups import PATIENCE_S
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.transfers.local_end import LocalEnd
+from swarmlet.coordinator.transfers.node_copy import Open
+from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.node_stream import Carrier
+from swarmlet.link.stream_targets import (
+    AnyTarget,
+    BackupPart,
+    BackupPartTarget,
+    FetchTarget,
+    SummaryPart,
+    UploadPart,
+)
+from swarmlet.model.features import BACKUP_PARTS
+from swarmlet.model.names import is_digest
+from swarmlet.model.records import NodeRecord
+from swarmlet.transfer.archive import check_archive
+from swarmlet.transfer.backup_fetch import write_backup
+from swarmlet.transfer.backup_folder import BACKUP_NAME, reading
+from swarmlet.transfer.backup_parts import MOST_TEXT, Summary, receive_bytes, send_part, summary_of
+from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.messages import CHUNK
+from swarmlet.transfer.receiver import receive
+from swarmlet.transfer.staging import staging, unwritable
+from swarmlet.transfer.threads import in_thread
+
+#: The pieces of an upload that are stored at once, and the most of a summary.
+_AT_ONCE, _MOST_SUMMARY = 32, 4 * MOST_TEXT // CHUNK
+_CHECKS: Final = "checks the backup"
+
+
+class BackupSource(NamedTuple):
+    """A backup that was found whole, and a function that returns the sender of one of its parts."""
+
+    summary: Summary
+    sender: Callable[[BackupPart], Open]
+
+    async def store_upload(self, steps: Steps, digest: str, size: int) -> None:
+        """Store a file or a part of a pushed image, unless the coordinator has it."""
+        content, held = steps.content, [0]
+
+        def sender() -> contextlib.AbstractAsyncContextManager[Carrier]:
+            held[0] = content.progress_of(digest)[0]
+            return self.sender(UploadPart(digest, held[0]))()
+
+        def store(pieces: Iterator[bytes]) -> None:
+            # Other uploads wait while one is stored, so this one does not wait for its sender meanwhile.
+            for some in iter(lambda: [*islice(pieces, _AT_ONCE)], []) if size else [[b""]]:
+                content.add(digest, held[0], size, some)
+                held[0] += sum(map(len, some))
+            next(pieces, None)
+
+        if not content.progress_of(digest)[1]:
+            await node_copy.copy(sender, _local(partial(receive_bytes, store)), steps.clock, PATIENCE_S)
+
+
+def unless_down(steps: Steps, node: NodeRecord, target: AnyTarget) -> Open:
+    """Return a function that opens a target, and fails at once when its node is down."""
+
+    def checked() -> contextlib.AbstractAsyncContextManager[Carrier]:
+        state = steps.cluster.nodes.get(node.node_uid, node).state
+        if state not in HEARD_OF:
+            raise error(Code.TRANSFER_FAILED, detail=f"{node.name} is {state}")
+        return steps.opener(node.node_uid, target)()
+
+    return checked
+
+
+@contextlib.asynccontextmanager
+async def in_folder(
+    steps: Steps, lender: NodeRecord, wanted: FetchTarget, scratch: Path, job: Job
+) -> AsyncIterator[BackupSource]:
+    """Yield a backup of a lent folder. Its node checks it; that of an older agent is copied here."""
+    if BACKUP_PARTS not in steps.cluster.features.get(lender.node_uid, ()):
+        async with _fetched(steps, unless_down(steps, lender, wanted), scratch, job) as source:
+            yield source
+        return
+
+    def sender(name: str, part: BackupPart) -> Open:
+        return unless_down(steps, lender, BackupPartTarget(name, wanted.folder, part))
+
+    received: list[bytes] = []
+
+    def take(pieces: Iterator[bytes]) -> None:
+        received[:] = islice(pieces, _MOST_SUMMARY)
+
+    job.report(_CHECKS)
+    async with steps.watching(lender.node_uid, wanted.name, job.progress):
+        receiver = _local(partial(receive_bytes, take))
+        await node_copy.copy(sender(wanted.name, SummaryPart()), receiver, steps.clock, PATIENCE_S)
+    summary = _decoded(b"".join(received), lender)
+    yield BackupSource(summary, partial(sender, summary.file))
+
+
+def _decoded(data: bytes, lender: NodeRecord) -> Summary:
+    with contextlib.suppress(msgspec.MsgspecError, UnicodeDecodeError):
+        summary = msgspec.msgpack.decode(data, type=Summary)
+        if BACKUP_NAME.fullmatch(summary.file) and all(map(is_digest, summary.uploads)):
+            return summary
+    raise error(Code.NODE_UNREACHABLE, node=lender.name, detail="its answer is damaged")
+
+
+async def in_file(file: IO[bytes], name: str, job: Job) -> BackupSource:
+    """Return a backup on the coordinator's disk."""
+
+    def progress(read: int, size: int) -> None:
+        if job.is_cancelled:
+            raise error(Code.TRANSFER_CANCELLED, name=job.view.name)
+        loop.call_soon_threadsafe(job.progress, read, size)
+
+    def check() -> BackupSource:
+        with reading(name):
+            backup = check_archive(file, name, progress)
+            return BackupSource(
+                summary_of(backup, name), lambda part: _local(partial(send_part, backup, name, part))
+            )
+
+    loop = asyncio.get_running_loop()
+    job.report(_CHECKS)
+    return await in_thread(check)
+
+
+@contextlib.asynccontextmanager
+async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> AsyncIterator[BackupSource]:
+    """Yield a backup that was copied to the coordinator; it is a file without a name meanwhile."""
+    path, loop = str(scratch / job.view.id), asyncio.get_running_loop()
+
+    def progress(done: int, size: int) -> None:
+        loop.call_soon_threadsafe(job.progress, done, size)
+
+    def take(channel: Channel) -> None:
+        with staging(path) as staged:
+            receive(channel, staged, on_progress=progress)
+
+    def write(file: IO[bytes]) -> str:
+        with staging(path) as staged:
+            return write_backup(staged, file)
+
+    with contextlib.ExitStack() as stack:
+        try:
+            await asyncio.to_thread(scratch.mkdir, 0o700, exist_ok=True)
+            file = stack.enter_context(tempfile.TemporaryFile(dir=scratch))
+            job.report("reads the backup")
+            await node_copy.copy(sender, _local(take), steps.clock, PATIENCE_S)
+            name = await in_thread(partial(write, file))
+        except OSError as failure:
+            raise unwritable(path, failure) from failure
+        except SwarmletError as failure:
+            if failure.code != Code.NO_ROOM_FOR_COPY:
+                raise
+            detail = f"the coordinator has no room for the backup: {failure.fields['detail']}"
+            raise invalid_request(
+                detail, "update the agent that lends the folder, which then needs none"
+            ) from None
+        finally:
+            await asyncio.shield(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))
+        yield await in_file(file, name, job)
+
+
+def _local(work: Callable[[Channel], None]) -> Open:
+    return lambda: contextlib.nullcontext(LocalEnd(work))

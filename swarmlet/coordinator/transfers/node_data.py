@@ -1,0 +1,93 @@
+"""Finds the applications that have their data on a node, or are pinned to it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from swarmlet.clock import spoken
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.volume_locations import known_on
+from swarmlet.coordinator.transfers.application_lookup import Application, application_of, node_of, owner_of
+from swarmlet.model import proxy_workload
+from swarmlet.model.offsite import OFFSITE_APP
+from swarmlet.model.pins import is_pinned_to
+from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import Kept
+from swarmlet.model.workload import WorkloadSpec
+
+#: The cluster's own applications, each with the command that brings it to another node.
+OWN_APPS = {
+    proxy_workload.APP: "stratoswarm domains on NODE --leave-volumes",
+    OFFSITE_APP: "stratoswarm offsite on",
+}
+
+
+class AppOnNode(NamedTuple):
+    """An application, with its current volumes on a node by their trees in a backup."""
+
+    application: Application
+    volumes: dict[str, Kept]
+
+    @property
+    def specs(self) -> list[WorkloadSpec]:
+        """The workloads of the application."""
+        return [row.spec for row in self.application.workloads]
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether somebody has stopped the application."""
+        return any(row.stopping for row in self.application.workloads)
+
+
+def with_data_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
+    """Return the applications whose newest data is on a node, or was when that was removed."""
+    names = {volume.workload for volume in known_on(node)}
+    rows = (cluster.workloads[item] for name in names for item in cluster.names.named(name))
+    found = (AppOnNode(app, dict(_volumes(cluster, app, node))) for app in _applications(cluster, rows))
+    return [one for one in found if one.volumes]
+
+
+def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
+    """Return the applications that have their data on a node, or are pinned to it."""
+    found = {one.application.name: one for one in with_data_on(cluster, node)}
+    pinned = (
+        row
+        for row in cluster.workloads.values()
+        if row.spec.mode is not Mode.DAEMON and is_pinned_to(row.spec, node) and not is_over(cluster, row)
+    )
+    without_data = {app.name: AppOnNode(app, {}) for app in _applications(cluster, pinned)}
+    return [one for _, one in sorted((without_data | found).items())]
+
+
+def _applications(cluster: ClusterState, rows: Iterator[WorkloadRecord]) -> list[Application]:
+    by_age = sorted(rows, key=lambda row: row.created_ms)
+    newest = {row.spec.app or f"/{row.spec.name}": row for row in by_age}
+    found = (application_of(cluster, row) for _, row in sorted(newest.items()))
+    return [app for app in found if not all(row.rollout.dropped for row in app.workloads)]
+
+
+def _volumes(cluster: ClusterState, application: Application, node: NodeRecord) -> Iterator[tuple[str, Kept]]:
+    for row in application.workloads:
+        for rank, number in enumerate(row.numbers if row.spec.mode is not Mode.DAEMON else ()):
+            home, loss = node_of(cluster, row, number), loss_of(cluster, row, number)
+            if node.node_uid in {home and home.node_uid, loss and loss.node_uid}:
+                tree = owner_of(row.spec, number, rank).tree
+                own = (volume for volume in known_on(node) if volume.key[:2] == (row.spec.name, number))
+                yield from ((f"{tree}/{volume.name}", volume) for volume in own)
+
+
+def backup_state(node: NodeRecord, app: AppOnNode, now_ms: int) -> str:
+    """Return the age of the last backup that has all volumes of an application on a node."""
+    oldest = min(app.volumes.values(), key=lambda volume: volume.backed_up_ms)
+    if not oldest.backed_up_ms:
+        return "no backup"
+    age = f"backup {spoken((now_ms - oldest.backed_up_ms) / 1000)} old"
+    if not oldest.verified:
+        return age
+    return (
+        f"{age}, but on {node.name} too" if oldest.verified.node_uid == node.node_uid else f"{age}, verified"
+    )

@@ -1,0 +1,140 @@
+"""Decides what the recovery of a lost node does for each of its applications, and words that. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.transfers.application_lookup import node_of, owners_by_node, volumes_on
+from swarmlet.coordinator.transfers.move_plans import choose_node
+from swarmlet.coordinator.transfers.node_data import OWN_APPS, AppOnNode
+from swarmlet.coordinator.transfers.restore_plans import group_of, stand_in
+from swarmlet.model.backups import RecoveryState, RecoveryView
+from swarmlet.model.in_place import why_not_copied
+from swarmlet.model.names import few
+from swarmlet.model.pins import is_pinned_to, without_pins
+from swarmlet.model.records import NodeRecord
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.transfer.backup_description import read_description
+from swarmlet.transfer.backup_parts import Summary
+from swarmlet.transfer.restore_choices import short_name
+
+
+def why_left(app: AppOnNode, *, is_named: bool) -> str:
+    """Return why an application is not recovered whatever backups it has; empty if it is."""
+    name = app.application.name
+    if name in OWN_APPS:
+        return f"it moves by  {OWN_APPS[name]}"
+    if app.is_stopped and not is_named:
+        return f"it is stopped; to restore and start it, add  --app {name}"
+    return why_not_copied(app.specs)
+
+
+def why_unusable(app: AppOnNode, summary: Summary) -> str:
+    """Return why a whole backup does not bring an application back; empty if it does.
+
+    Raises:
+        SwarmletError: Its description cannot be read.
+    """
+    if summary.manifest.name != app.application.name:
+        return f"{summary.file} has another application"
+    lacking = app.volumes.keys() - {tree.name for tree in read_description(summary).volumes}
+    return f"{summary.file} lacks {few(sorted(map(short_name, lacking)), 3)}" if lacking else ""
+
+
+def why_no_backup(cluster: ClusterState, app: AppOnNode) -> str:
+    """Return what is known about the backups of an application for which none was found."""
+    last = max(app.volumes.values(), key=lambda volume: volume.backed_up_ms)
+    if not last.backed_up_ms:
+        return "it has no backup, and stays down"
+    place = (
+        last.verified
+        and last.verified.folder
+        and f"{last.verified.folder} on {cluster.called(last.verified.node_uid)}"
+    )
+    where = (
+        f"no usable backup was found; its last one went to {place}"
+        if place
+        else "no folder has a usable backup"
+    )
+    return f"{where}; with a file:  stratoswarm volume restore FILE --to NODE --replace"
+
+
+def _moving(app: AppOnNode, lost: NodeRecord) -> dict[tuple[str, int], WorkloadSpec]:
+    """Return the replicas that go to another node: those with lost data or a pin, and their companions."""
+    specs = [spec for spec in app.specs if spec.mode is not Mode.DAEMON]
+    keys = [volume.key[:2] for volume in app.volumes.values()]
+    keys += ((spec.name, 0) for spec in specs if is_pinned_to(spec, lost))
+    return {member: spec for key in keys for member, spec in group_of(specs, key).items()}
+
+
+def target_for(
+    cluster: ClusterState, pool: NodePool, app: AppOnNode, lost: NodeRecord, wanted: NodeRecord | None
+) -> NodeRecord | str:
+    """Return the node to which an application goes, and count it there; or why there is none."""
+    moving = _moving(app, lost)
+    rows = (row for row in app.application.workloads if row.spec.volumes and (row.spec.name, 0) in moving)
+    homes = filter(None, (node_of(cluster, row, number) for row in rows for number in row.numbers))
+    if not app.volumes and (home := next((node for node in homes if node.state in HEARD_OF), None)):
+        return home  # an interrupted recovery has restored its data already
+    if wanted is None:
+        found = stand_in(cluster, pool, moving.values(), lost)
+    else:
+        free = (replace(spec, constraints=without_pins(spec.constraints)) for spec in moving.values())
+        found = choose_node(cluster, pool, free, [f"id=={wanted.node_uid}"])
+    return f"no node can take it: {found}" if isinstance(found, str) else found
+
+
+def pins_for(app: AppOnNode, lost: NodeRecord, target: NodeRecord) -> dict[str, NodeRecord]:
+    """Return the new node of each workload, by its own name, that is pinned to the lost one."""
+    moving = _moving(app, lost).values()
+    return {
+        spec.own_name: target
+        for spec in moving
+        if is_pinned_to(spec, lost) and not is_pinned_to(spec, target)
+    }
+
+
+def extent(
+    cluster: ClusterState, app: AppOnNode, summary: Summary, folder: str
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the volumes to restore, none for the whole backup, and notes on what that means."""
+    described = read_description(summary)
+    trees = (
+        f"{owner.tree}/{volume.name}"
+        for uid, owners in owners_by_node(cluster, app.application).items()
+        for owner in owners
+        for volume in volumes_on(cluster.nodes[uid], [owner])
+    )
+    staying = sorted({short_name(tree) for tree in trees if tree not in app.volumes})
+    if not staying and app.volumes.keys() == {tree.name for tree in described.volumes}:
+        images = {spec.own_name: spec.image for spec in app.specs}
+        earlier = (
+            one for one in described.deployment.workloads if images.get(one.name, one.image) != one.image
+        )
+        return (), tuple(f"{one.name} goes back to the image {one.image}" for one in earlier)
+    note = (
+        f"{few(staying, 3)} is newer than the restored data, and stays; to restore all afterwards:"
+        f"  stratoswarm volume restore {summary.file} --folder {folder} --replace"
+    )
+    return tuple(tree.partition("/")[2] for tree in app.volumes), (note,) if staying else ()
+
+
+def outcome(lost: NodeRecord, views: Sequence[RecoveryView]) -> str:
+    """Return the result of a recovery in one sentence."""
+    words = {
+        RecoveryState.PLANNED: "can recover",
+        RecoveryState.RECOVERED: "recovered",
+        RecoveryState.FAILED: "failed to recover",
+        RecoveryState.SKIPPED: "left out",
+    }
+    names = {word: [view.app for view in views if view.state is state] for state, word in words.items()}
+    return (
+        "; ".join(f"{word} {few(apps, 5)}" for word, apps in names.items() if apps)
+        or f"no application waits for {lost.name}"
+    )

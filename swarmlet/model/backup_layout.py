@@ -1,0 +1,26 @@
+"""The names of the trees and files in a backup, and beside it. Values only."""
+
+from typing import Final
+
+#: The tree of a backup that says how its application is deployed, and the files in it.
+APPLICATION: Final = "application"
+DEPLOYMENT: Final = "deployment.json"
+IMAGES: Final = "images.json"
+IDENTITIES: Final = "identities.json"
+CONTENT: Final = "content"
+#: The source of that tree; no node has this name.
+COORDINATOR: Final = "the coordinator"
+#: The source of the trees of a restore or a move.
+VOLUMES: Final = "volumes"
+#: The name of the backups that have the cluster's own backup as their only file; its tree, and that file.
+CLUSTER, CLUSTER_TREE, CLUSTER_FILE = "swarmlet-cluster", "cluster", "cluster.tar"
+#: The ending of the file that protects the backup of the same name.
+KEEP: Final = ".keep"
+
+
+def protection_warning(name: str) -> str:
+    """Return the warning for a backup that was protected."""
+    return (
+        f"a volume has started empty since {name} was made, so that backup is never deleted;"
+        f" remove {name}{KEEP} when you no longer need it"
+    )

@@ -1,0 +1,154 @@
+"""Makes the workloads that run restic for the off-site copies of backups. Values only."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from swarmlet.model.offsite import OFFSITE_APP, OffsiteRequest
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.spec import DAY_S, ContainerOptions, Folder, LogsPolicy, Mode, Volume
+from swarmlet.model.workload import Kind, WorkloadSpec
+from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
+
+#: The name of the copying workload in its application.
+NAME: Final = "offsite"
+IMAGE: Final = "docker.io/restic/restic:0.18.1"
+#: The secret with the passphrase of the cluster's backup. No workload can name a secret with a slash.
+PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
+#: The place of the lent folders in a container, and so in the repository.
+DATA: Final = "/data"
+#: Exit codes of restic, and one of our own.
+NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP = 10, 12, 20
+#: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
+SSH_KEY: Final = "SSH_KEY_FILE"
+FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
+SSH_OPTIONS: Final = f"-i ${SSH_KEY} -o StrictHostKeyChecking=accept-new -o ServerAliveInterval=60"
+
+_PERIODS: Final = {"h": "hourly", "d": "daily", "w": "weekly", "m": "monthly", "y": "yearly"}
+
+# restic tries an absent server again for a quarter of an hour, so each script first asks with a time limit.
+_PRELUDE: Final = f"""\
+run() {{ $limit restic ${{{SSH_KEY}:+-o "sftp.args={SSH_OPTIONS}"}} "$@"; }}
+soon() (
+  limit="timeout $1" end=$(($(date +%s) + $1)); shift
+  run "$@" && exit; code=$?
+  [ "$(date +%s)" -lt $end ] || echo "the repository did not answer in time" >&2
+  exit $code
+)
+probe() {{ soon "${{1:-120}}" cat config --no-lock >/dev/null; }}
+"""
+
+# ``init`` refuses a repository that exists, and creates a bucket that does not.
+_OPEN: Final = "soon 30 init || probe 15\n"
+
+# A run that a power cut has ended leaves its lock, which counts as stale after half an hour at the latest.
+# Exit code 3 means that a file vanished, as an old backup does after a new one.
+_COPY: Final = f"""\
+unlocked() {{
+  for _ in $(seq 35); do
+    run unlock --quiet; run "$@"; code=$?
+    [ $code = 11 ] || return $code
+    sleep 60
+  done
+  return $code
+}}
+copy() {{
+  unlocked backup --host "$CLUSTER" --exclude '{DATA}/*/.*.partial' --limit-upload "$LIMIT" --json -q {DATA}
+}}
+probe || exit
+copy || {{ code=$?; [ $code = 3 ] && copy; }} || exit $code
+[ -z "$KEEP" ] || unlocked forget --host "$CLUSTER" --group-by host --quiet $KEEP || exit
+if [ -z "$(find /cache/checked -mtime -7 2>/dev/null)" ]; then
+  [ -z "$KEEP" ] || unlocked prune --quiet --limit-upload "$LIMIT" || exit
+  unlocked check --read-data-subset 5% --quiet || exit
+  date +%s >/cache/checked
+fi
+echo "{{\\"checked\\": $(cat /cache/checked)}}"
+"""
+
+# The names of backups sort by their times. Each snapshot's id follows the paths that were found in it.
+_GET: Final = f"""\
+probe || exit
+found=$(run find --host "$CLUSTER" --no-lock --json "$FOLDER/$WANTED-????????T??????Z.tar") || exit
+set -- $(echo "$found" | awk -v RS=, -F '"' -v before="$FOLDER/$WANTED-$BEFORE" '
+  $(NF-3) == "path" && $(NF-1) < before && $(NF-1) > best {{ best = $(NF-1); snapshot = "" }}
+  $(NF-3) == "snapshot" && snapshot == "" {{ snapshot = $(NF-1) }}
+  END {{ if (best) print best, snapshot }}')
+[ $# = 2 ] || exit {NO_SUCH_BACKUP}
+part=$FOLDER/.offsite.partial
+trap 'rm -f "$part"' EXIT
+rm -f "$part" && (umask 077; set -C; run dump --no-lock "$2" "$1" >"$part") || exit
+chown "$(stat -c %u:%g "$FOLDER")" "$part" && sync && mv -f "$part" "$1" && basename "$1"
+"""
+
+
+def file_lines(variables: Collection[str]) -> str:
+    """Return the lines of a shell that write the files whose content some variables have."""
+    return "".join(
+        f'export {name}="$(mktemp)"; printf \'%s\\n\' "${name}{CONTENT}" >"${name}"\n'
+        for name in FILES
+        if name + CONTENT in variables
+    )
+
+
+def copy_deployment(request: OffsiteRequest, cluster_id: str, node_uid: str) -> DeployRequest:
+    """Return the request for the workload that makes the copies.
+
+    The coordinator starts it after backups. Its own schedule goes on while the coordinator is away.
+    """
+    # The copies of two days stay too: a folder that has lost its files must not replace today's good copy.
+    periods = (f"--keep-{_PERIODS[part[-1]]} {part[:-1]}" for part in request.keep.split(","))
+    keep = "" if request.keep == "all" else " ".join(("--keep-within 2d", *periods))
+    settings = {
+        "CLUSTER": cluster_id,
+        "KEEP": keep,
+        "LIMIT": str(request.limit_upload),
+        "RESTIC_CACHE_DIR": "/cache",
+    }
+    names = dict.fromkeys((request.folder, *request.also))
+    workload = replace(
+        _restic(NAME, _COPY, request.image or IMAGE, request.variables | settings, [f"id=={node_uid}"]),
+        mode=Mode.CRON,
+        schedule="0 6 * * *",
+        folders=tuple(Folder(name, f"{DATA}/{name}", read_only=True) for name in names),
+        volumes=(Volume("cache", "/cache"),),
+        update=UpdateRequest(healthy_for_s=0.0),
+        logs=LogsPolicy(14 * DAY_S),
+    )
+    return DeployRequest(app=OFFSITE_APP, workloads=(workload,))
+
+
+def open_task(request: OffsiteRequest, node_uid: str) -> SubmitRequest:
+    """Return the task that opens a repository, or creates it if there is none."""
+    return _restic(
+        f"{OFFSITE_APP}-open", _OPEN, request.image or IMAGE, request.variables, [f"id=={node_uid}"]
+    )
+
+
+def download_task(copier: WorkloadSpec, app: str, before: str) -> SubmitRequest:
+    """Return the task that brings the last backup of an application before a time back into its folder."""
+    folder = replace((copier.folders or ())[0], read_only=False)
+    asked = {"FOLDER": folder.path, "WANTED": app, "BEFORE": before, "RESTIC_CACHE_DIR": "/tmp/cache"}  # noqa: S108
+    task = _restic(f"{OFFSITE_APP}-get", _GET, copier.image or IMAGE, copier.env | asked, copier.constraints)
+    return replace(task, folders=(folder,))
+
+
+def _restic(
+    name: str, script: str, image: str, env: Mapping[str, str], constraints: Sequence[str]
+) -> SubmitRequest:
+    return SubmitRequest(
+        name=name,
+        kind=Kind.CONTAINER,
+        image=image,
+        command=("/bin/sh", "-c", file_lines(env) + _PRELUDE + script),
+        env=dict(env),
+        user="0:0",  # only their owner may read backups
+        # restic knows at once that a lock is stale if its host name is the same, and its process is gone.
+        container=ContainerOptions(no_entrypoint=True, hostname=name),
+        constraints=tuple(constraints),
+        mode=Mode.BATCH,
+        logs=LogsPolicy(3600),
+    )

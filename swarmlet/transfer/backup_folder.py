@@ -1,0 +1,125 @@
+"""Finds the backups in a folder, and deletes old ones. No other file of that folder is named or opened."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import stat
+from collections.abc import Collection, Iterator
+from typing import IO, Final, NamedTuple
+
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.backup_layout import KEEP, protection_warning
+from swarmlet.model.names import few
+from swarmlet.system import portable
+from swarmlet.transfer.archive import read_manifest
+
+#: The name of a backup: that of its application, and its time.
+BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
+#: The most backups in the list of a folder.
+MOST_LISTED: Final = 2000
+
+
+def sizes_of_backups(folder: str) -> dict[str, int]:
+    """Return the bytes of the newest backups by their names.
+
+    Raises:
+        SwarmletError: ``SWL-576``: the folder cannot be read.
+    """
+    sizes = {}
+    with reading(folder):
+        for name in [*_backups(folder)][:MOST_LISTED]:
+            with contextlib.suppress(FileNotFoundError):  # a newer one took its place
+                if stat.S_ISREG((status := os.lstat(f"{folder}/{name}")).st_mode):
+                    sizes[name] = status.st_size
+    return sizes
+
+
+@contextlib.contextmanager
+def opened_backup(folder: str, name: str) -> Iterator[tuple[str, IO[bytes]]]:
+    """Yield the backup with this name, or the last one of the application with this name, and its name.
+
+    Raises:
+        SwarmletError: ``SWL-608``: there is none; ``SWL-576``: it cannot be opened.
+    """
+    with reading(folder):
+        found = _find(folder, name)
+        file = os.fdopen(os.open(f"{folder}/{found}", os.O_RDONLY | portable.PLAIN_FILE), "rb")
+    with file:
+        if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+            raise error(Code.TRANSFER_FAILED, detail=f"{folder}/{found} is no file")
+        yield found, file
+
+
+@contextlib.contextmanager
+def reading(folder: str) -> Iterator[None]:
+    """Turn the failures of reading a folder into ``SWL-576``."""
+    try:
+        yield
+    except OSError as failure:
+        why = (failure.strerror or str(failure)).lower()
+        raise error(
+            Code.TRANSFER_FAILED, detail=f"{failure.filename or folder} cannot be read: {why}"
+        ) from failure
+
+
+def _backups(folder: str) -> dict[str, str]:
+    """Return the application of each backup by its name, the newest first."""
+    found = filter(None, map(BACKUP_NAME.fullmatch, os.listdir(folder)))  # noqa: PTH208
+    return {name[0]: name[1] for name in sorted(found, key=lambda name: name[2], reverse=True)}
+
+
+def _find(folder: str, name: str) -> str:
+    backups = _backups(folder)
+    if found := next((file for file, application in backups.items() if name in {file, application}), None):
+        return found
+    hint = (
+        f"name one of {few([*backups], 10)}" if backups else "name another folder: this one has none at all"
+    )
+    raise invalid_request(f"{folder} has no backup named {name[:100]}", hint)
+
+
+# ---- retention
+
+
+class Pruned(NamedTuple):
+    """The backups that were deleted, and the one that is protected from now on, if any."""
+
+    deleted: tuple[str, ...]
+    protected: str
+
+
+def prune(folder: str, newest: str, keep: int, backed_up: Collection[str] | None) -> Pruned:
+    """Delete the old backups of an application after a new one was written. Protected ones do not count.
+
+    Args:
+        folder: The folder.
+        newest: The name of the new backup. It stays, whatever the clock said when the others were made.
+        keep: How many stay; 0 for all.
+        backed_up: The volumes that had a backup before, if that is known. Any other one has started empty, so
+            the previous backup may have the last copy of its lost data, and is protected.
+    """
+    backups = _backups(folder)
+    earlier = [name for name in backups if backups[name] == backups.get(newest) and name != newest]
+    protected = ""
+    if earlier and backed_up is not None:
+        shared = _volumes_in(folder, newest) & _volumes_in(folder, earlier[0])
+        protected = _protect(folder, earlier[0]) if shared.difference(backed_up) else ""
+    counted = [name for name in earlier if not os.path.lexists(f"{folder}/{name}{KEEP}")]
+    deleted = tuple(reversed(counted[keep - 1 :])) if keep else ()
+    for name in deleted:
+        os.unlink(f"{folder}/{name}")  # noqa: PTH108 - a text
+    return Pruned(deleted, protected)
+
+
+def _volumes_in(folder: str, name: str) -> set[str]:
+    with contextlib.suppress(SwarmletError, OSError), opened_backup(folder, name) as (_, file):
+        return {tree.name for tree in read_manifest(file.fileno(), name)[0].trees if "/" in tree.name}
+    return set()
+
+
+def _protect(folder: str, name: str) -> str:
+    with contextlib.suppress(FileExistsError), open(f"{folder}/{name}{KEEP}", "x", encoding="utf-8") as note:  # noqa: PTH123
+        note.write(protection_warning(name) + "\n")
+    return name

@@ -1,0 +1,159 @@
+"""Restores an application from a checked backup. The command, the library and the dashboard all end here.
+
+It runs where the backup can be reached: in the client for a file there, else in the coordinator.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.model import oci
+from swarmlet.model.backups import RestoreOptions, RestorePlan, RestoreRequest
+from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.in_place import why_not_copied
+from swarmlet.model.redeploy_request import differences_of_copy, unpublished
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.sizes import amount
+from swarmlet.model.workload import WorkloadSpec
+from swarmlet.tokens.durations import instant
+from swarmlet.transfer import restore_choices
+from swarmlet.transfer.backup_description import read_description
+from swarmlet.transfer.backup_parts import Summary
+from swarmlet.transfer.restore_choices import Choice, short_name
+
+
+class Target(Protocol):
+    """The cluster and the user, as one restore reaches them."""
+
+    def say(self, text: str) -> None:
+        """Tell the user what will happen."""
+
+    def warn(self, text: str) -> None:
+        """Warn the user."""
+
+    def in_place(self, deployment: DeployRequest) -> DeployRequest:
+        """Return a deployment that mounts folders in place as it may run here, or refuse it."""
+
+    async def plan(self, request: RestoreRequest) -> RestorePlan:
+        """Return the nodes for a restore, or raise its refusal."""
+
+    async def running(self) -> Iterable[WorkloadSpec]:
+        """Return the workloads that have not ended."""
+
+    async def images(self) -> Mapping[str, str]:
+        """Return the digests of the pushed images by their names."""
+
+    async def upload(self, digest: str, size: int) -> None:
+        """Give the coordinator an upload of the backup, unless it has that."""
+
+    async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:
+        """Send trees of the backup to a node, each under the name that ``trees`` has for it."""
+
+    async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
+        """Name the images, put the volumes in place and deploy. Nothing has changed before this step."""
+
+
+class Restored(NamedTuple):
+    """The name of a restored application, its nodes, and the changes of its workloads; none in a dry run."""
+
+    name: str
+    nodes: tuple[str, ...]
+    changes: tuple[ChangeView, ...] = ()
+
+
+async def restore(summary: Summary, options: RestoreOptions, target: Target) -> Restored:
+    """Send the volumes of a backup to nodes, and deploy its application as it was.
+
+    Raises:
+        SwarmletError: The cluster refuses it, or a step failed.
+    """
+    manifest, described = summary.manifest, read_description(summary)
+    if warning := why_not_copied(described.deployment.workloads):
+        described = described._replace(deployment=target.in_place(described.deployment))
+        target.warn(warning)
+    choice = restore_choices.choose(manifest, described, options)
+    for sentence in differences_of_copy(described.deployment) if choice.is_copy else ():
+        target.say(sentence)
+    target.say(f"{summary.file} is whole: {manifest.name} as of {instant(manifest.made_ms // 1000)}")
+    sizes = {tree.name: tree.size for tree in described.volumes}
+    request, plan = await _planned(
+        target, choice, partial(restore_choices.advice, summary.file, options, sizes)
+    )
+    if choice.is_copy:
+        restore_choices.refuse_other_application(request, await target.running())
+    on_nodes = _announce(target, plan, choice, sizes)
+    images = await _images_to_name(target, choice.images, keeps_present=request.only)
+    restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
+    if options.dry_run:
+        return restored
+    for digest, size in summary.uploads.items():
+        await target.upload(digest, size)
+    for node, trees in on_nodes.items():
+        await target.send(node, plan.name, trees)
+    return restored._replace(changes=await target.finish(replace(request, nodes=plan.nodes), images))
+
+
+async def _planned(
+    target: Target, choice: Choice, advice: Callable[[Mapping[str, str]], str]
+) -> tuple[RestoreRequest, RestorePlan]:
+    """Return the request with its plan; a copy goes without the ports if another workload has one."""
+
+    async def plan(request: RestoreRequest) -> tuple[RestoreRequest, RestorePlan]:
+        try:
+            return request, await target.plan(
+                replace(request, deployment=replace(request.deployment, dry_run=True))
+            )
+        except SwarmletError as refusal:
+            if refusal.code == Code.RESTORE_OVER_DATA:
+                refusal.fields["hint"] = advice(refusal.fields)
+            raise
+
+    try:
+        return await plan(choice.request)
+    except SwarmletError as refusal:
+        if refusal.code != Code.PORT_PUBLISHED or not choice.is_copy:
+            raise
+        target.warn(f"{refusal.what}, so the copy opens no port;  stratoswarm port-forward  reaches it")
+    return await plan(replace(choice.request, deployment=unpublished(choice.request.deployment)))
+
+
+def _announce(
+    target: Target, plan: RestorePlan, choice: Choice, sizes: Mapping[str, int]
+) -> dict[str, dict[str, str]]:
+    """Say what goes where, and return the trees for each node."""
+    on_nodes = defaultdict[str, dict[str, str]](dict)
+    for tree, name in choice.trees.items():
+        if node := plan.nodes.get(name):
+            on_nodes[node][tree] = name
+            target.say(f"{short_name(name)} ({amount(sizes[tree])}) goes to {node}")
+        else:
+            missing = name.split("/")[2].removeprefix("on-")
+            target.warn(f"{short_name(name)} is left out: this cluster has no node {missing}")
+    for note in plan.notes:
+        target.say(note)
+    return on_nodes
+
+
+async def _images_to_name(
+    target: Target, images: Mapping[str, str], *, keeps_present: bool
+) -> dict[str, str]:
+    """Return the pushed images of a backup that get their names; warn of each name that means another now."""
+    present = await target.images() if images else {}
+    named = {
+        name: digest
+        for name, digest in images.items()
+        if not (keeps_present and oci.short_name(name) in present)
+    }
+    for name, digest in named.items():
+        if present.get(oci.short_name(name), digest) != digest:
+            target.warn(
+                f"{name} will mean the image of the backup again, for the whole cluster;"
+                f"  stratoswarm image push {name}  brings a newer one back"
+            )
+    return named

@@ -1,0 +1,233 @@
+"""A node is lost, and one command brings its applications back."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from swarmlet.client import Swarm
+from swarmlet.errors import SwarmletError, retold
+from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions
+from tests.integration.data.test_backups import says
+from tests.integration.harness import Running, World, eventually
+
+pytestmark = pytest.mark.timeout(300)
+
+#: Adds its node to a file at each start, and says what that has.
+KEEPER = "echo $SWARM_NODE_NAME >>data/starts; echo starts: $(cat data/starts).; exec sleep 600"
+
+
+def service(node: str, *, data: bool = True) -> dict:
+    own = (
+        {"volumes": ["data:data"], "command": ["sh", "-c", KEEPER]} if data else {"command": ["sleep", "600"]}
+    )
+    return {
+        "mode": "service",
+        "constraints": [f"name=={node}"],
+        "stop_grace": "1s",
+        "update": {"healthy_for": "0s"},
+        **own,
+    }
+
+
+def deploy(world: World, app: str, **workloads: dict) -> Path:
+    file = world.directory / f"{app}.yaml"
+    file.write_text(json.dumps({"app": app, "workloads": workloads}))
+    world.stratoswarm_ok("deploy", str(file))
+    return file
+
+
+def back_up(world: World, app: str, *more: str) -> Path:
+    time.sleep(1)  # a backup is named after its second
+    return Path(world.stratoswarm_ok("volume", "backup", app, "--folder", "backups", *more).split()[1])
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    (made := tmp_path / "shelf").mkdir()
+    return made
+
+
+@pytest.fixture
+def nas(world: World, folder: Path) -> Running:
+    """The node that gets lost, beside ``mini``, which has the folder for backups."""
+    world.start_coordinator()
+    agent = world.device("nas", token=world.token())
+    world.device("mini", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}")
+    for name in ("nas", "mini"):
+        world.wait_state(name, "ready")
+    return agent
+
+
+@pytest.fixture
+def swarm(world: World, nas: Running, monkeypatch: pytest.MonkeyPatch) -> Iterator[Swarm]:
+    monkeypatch.setenv("STRATOSWARM_DATA_DIR", str(world.cluster_dir))
+    with Swarm() as made:
+        yield made
+
+
+def lose(world: World, nas: Running) -> None:
+    nas.kill()
+    world.wait_state("nas", "down")
+
+
+def node_of(world: World, name: str) -> list[str]:
+    return [
+        one["node"]
+        for one in world.workload(name)["assignments"]
+        if one["state"] == "running" and world.node(one["node"])["state"] == "ready"
+    ]
+
+
+@pytest.mark.core
+def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_node_returns(
+    world: World, nas: Running
+) -> None:
+    file = deploy(world, "git", db=service("nas"), web=service("nas", data=False))
+    deploy(world, "notes", pad=service("nas"))
+    deploy(world, "clock", tick=service("nas", data=False))
+    good = back_up(world, "git")
+    world.stratoswarm_ok("restart", "db")
+    says(world, "db", "starts: nas nas.")
+    os.truncate(damaged := back_up(world, "git"), damaged.stat().st_size - 3000)
+    assert "only a node that is down" in world.stratoswarm("nodes", "recover", "nas").stderr
+    lose(world, nas)
+
+    (problem,) = world.ask("/v1/problems")["items"]
+    assert "git (backup" in problem["detail"]
+    assert "verified) and notes (no backup)" in problem["detail"].replace("), ", ") and ")
+    assert "stratoswarm nodes recover nas" in problem["next_step"]
+    assert "if nas will not come back" in world.stratoswarm("problems").stderr
+    unasked = world.stratoswarm("nodes", "recover", "nas")
+    assert (unasked.returncode, "lose the changes since" in unasked.stderr) == (2, True)
+    for text in (
+        f"{damaged.name} cannot be restored",
+        "db is pinned to nas; it will be pinned to mini",
+        "no backup",
+    ):
+        assert text in unasked.stdout
+    assert "name one of" in world.stratoswarm("nodes", "recover", "nas", "--app", "gti").stderr
+    assert not [*(world.directory / "mini").glob("volumes/*/db.0.data")]
+
+    assert "git is restored on mini" in world.stratoswarm_ok("nodes", "recover", "nas", "--yes")
+    says(world, "db", "starts: nas mini.")
+    assert [node_of(world, name) for name in ("db", "web", "tick", "pad")] == [["mini"]] * 3 + [[]]
+    assert good.exists()
+    assert "git" not in world.ask("/v1/problems")["items"][0]["detail"]
+    assert "SWL-565" in world.stratoswarm("nodes", "recover", "nas", "--yes").stderr
+    old_file = world.stratoswarm("deploy", str(file))
+    assert (old_file.returncode, "the data is on mini now" in old_file.stderr) == (2, True)
+
+    # The old copy must not count as the newest, even if its node has started it last.
+    file.write_text(file.read_text().replace('"name==nas"', ""))
+    world.stratoswarm_ok("deploy", str(file))
+    world.stratoswarm_ok("stop", "--app", "git")
+    (about,) = (world.directory / "nas").glob("volumes/*/db.0.data/about")
+    about.write_text(json.dumps(json.loads(about.read_text()) | {"used_ms": int(time.time() * 1000)}))
+    world.device("nas")
+    eventually(lambda: node_of(world, "pad") == ["nas"], "notes running again")
+    world.stratoswarm_ok("start", "git")
+    assert node_of(world, "db") == ["mini"]
+    assert [
+        (one["workload"], one["node"]) for one in world.ask("/v1/volumes")["items"] if one["leftover"]
+    ] == [("db", "nas")]
+
+
+def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Running, swarm: Swarm) -> None:
+    deploy(world, "git", db=service("nas"), web=service("mini"))
+    back_up(world, "git")
+    deploy(world, "git", db=service("nas"), web=service("mini") | {"env": {"VERSION": "2"}})
+    says(world, "web", "starts: mini mini.")
+    lose(world, nas)
+    (planned,) = swarm.recover("nas", dry_run=True)
+    assert (planned.state, planned.to) == ("planned", "mini")
+    assert "web/data is newer than the restored data" in planned.notes[-1]
+    (done,) = swarm.recover("nas")
+    assert done.state == "recovered"
+    says(world, "db", "starts: nas mini.")
+    says(world, "web", "starts: mini mini mini.")
+    assert "VERSION" in world.workload("web")["spec"]["env"]
+
+    # The offer to restore all works, although the backup still has the old pin.
+    world.stratoswarm_ok(*planned.notes[-1].rpartition("stratoswarm ")[2].split())
+    assert "VERSION" not in world.workload("web")["spec"]["env"]
+    assert node_of(world, "db") == ["mini"]
+    assert swarm.recover("nas") == ()
+
+
+def test_an_empty_replacement_does_not_push_the_good_backup_out(
+    world: World, nas: Running, folder: Path
+) -> None:
+    file = deploy(world, "git", db=service("nas"))
+    good = back_up(world, "git", "--keep", "1")
+    lose(world, nas)
+    world.stratoswarm_ok("nodes", "rm", "nas", "--leave-volumes")
+    file.write_text(file.read_text().replace("name==nas", "name==mini"))
+    world.stratoswarm_ok("deploy", str(file))
+    says(world, "db", "starts: mini.")
+    back_up(world, "git", "--keep", "1")
+    assert [good, back_up(world, "git", "--keep", "1")] == sorted(folder.glob("*.tar"))
+    world.stratoswarm_ok("volume", "restore", good.name, "--folder", "backups", "--replace")
+    says(world, "db", "starts: nas mini.")
+
+
+def ended(swarm: Swarm, job_id: str):
+    views = swarm.api.volumes.transfers
+    return eventually(
+        lambda: [one for one in views().items if one.id == job_id and one.ended], "its end", 90
+    )[0]
+
+
+def test_every_option_works_from_a_file_a_folder_and_an_upload_and_a_restore_can_be_cancelled(
+    world: World, nas: Running, swarm: Swarm
+) -> None:
+    deploy(world, "git", db=service("nas") | {"files": {"large": {"content": "x" * 9000}}})
+    path = back_up(world, "git")
+    data = path.read_bytes()
+
+    def uploaded(_path: Path, **options) -> None:
+        for at in (0, 5000):
+            part = data[at : 5000 if at == 0 else None]
+            assert swarm.api.volumes.upload(
+                "a.tar", iter([part]), len(part), offset=at, size=len(data)
+            ).held == at + len(part)
+        job = ended(swarm, swarm.api.volumes.restore_upload("a.tar", RestoreOptions(**options)).items[0].id)
+        if job.code:
+            raise retold(job.code, job.fields)
+
+    ways = {
+        "file": swarm.restore,
+        "folder": lambda path, **more: swarm.restore(path.name, folder="backups", **more),
+        "upload": uploaded,
+    }
+    for way, restore in ways.items():
+        with pytest.raises(SwarmletError, match="SWL-577"):
+            restore(path)
+        with pytest.raises(SwarmletError, match="no volume named dta"):
+            restore(path, only=("dta",), replace=True)
+        restore(path, name=way, dry_run=True)
+        assert not world.workload(f"{way}%2Fdb").get("spec")
+        restore(path, name=way, to="mini")
+        says(world, f"{way}/db", "starts: nas mini.")
+        restore(path, only=("db/data",), replace=True)
+        (starts,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/starts")
+        eventually(lambda starts=starts: starts.read_text() == "nas\nnas\n", "one start on the restored data")
+
+    nas.process.send_signal(signal.SIGSTOP)  # so that the copy to it waits
+    try:
+        (job,) = swarm.api.volumes.restore_backup(
+            "git", FolderRestoreRequest(folder="backups", replace=True)
+        ).items
+        eventually(lambda: swarm.api.volumes.transfers().items[-1].stage == "copies to nas", "the copy")
+        swarm.api.volumes.cancel(job.id)
+    finally:
+        nas.process.send_signal(signal.SIGCONT)
+    assert ended(swarm, job.id).code == "SWL-585"
+    assert starts.read_text() == "nas\nnas\n"
+    assert not [*(world.directory / "nas/volumes/transfers").iterdir()]
