@@ -16,6 +16,7 @@ from swarmlet.errors import SwarmletError, retold
 from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions
 from tests.integration.data.test_backups import says
 from tests.integration.harness import Running, World, eventually
+from tests.integration.three import three
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -161,6 +162,22 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert swarm.recover("nas") == ()
 
 
+def test_a_recovered_app_that_crashes_is_not_rolled_back_to_its_lost_node(world: World, nas: Running) -> None:
+    script = "[ $SWARM_NODE_NAME = nas ] && exec sleep 600; sleep 1; exit 1"
+    web = service("nas", data=False) | {"command": ["sh", "-c", script]}
+    deploy(world, "git", db=service("nas"), web=web)
+    back_up(world, "git")
+    lose(world, nas)
+    world.stratoswarm_ok("nodes", "recover", "nas", "--yes", "--detach")
+    says(world, "db", "starts: nas mini.")
+    eventually(lambda: "web keeps restarting" in world.stratoswarm("problems").stdout, "its problem", 90)
+    assert "no earlier version" in world.stratoswarm("update", "revert", "db").stderr
+    assert "the data is on mini now" in world.stratoswarm("update", "revert", "db", "--to", "1").stderr
+    for name in ("db", "web"):
+        assert world.workload(name)["spec"]["constraints"] == ["name==mini"]
+    assert node_of(world, "db") == ["mini"]
+
+
 def test_an_empty_replacement_does_not_push_the_good_backup_out(
     world: World, nas: Running, folder: Path
 ) -> None:
@@ -231,3 +248,39 @@ def test_every_option_works_from_a_file_a_folder_and_an_upload_and_a_restore_can
     assert ended(swarm, job.id).code == "SWL-585"
     assert starts.read_text() == "nas\nnas\n"
     assert not [*(world.directory / "nas/volumes/transfers").iterdir()]
+
+
+def test_a_restore_during_which_the_leader_changes_says_so_and_works_the_second_time(
+    tmp_path: Path, folder: Path
+) -> None:
+    with three(tmp_path) as world:
+        nas = world.device("nas", token=world.token())
+        world.device("mini", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}")
+        for name in ("nas", "mini"):
+            world.wait_state(name, "ready")
+        deploy(world, "git", db=service("nas"))
+        path = back_up(world, "git")
+        backup = path.read_bytes()
+        world.stratoswarm_ok("restart", "db")
+        says(world, "db", "starts: nas nas.")
+
+        leader = world.leader()
+        other = next(name for name in world.names if name != leader)
+        words = ("volume", "restore", "git", "--folder", "backups", "--replace")
+        nas.process.send_signal(signal.SIGSTOP)  # so that the copy to it waits
+        try:
+            command = world.start([*world.of_cluster.stratoswarm, *words], "restore.log", **world.env(other))
+            eventually(lambda: "copies to nas" in command.output, "the copy")
+            world.members[leader].kill()
+        finally:
+            nas.process.send_signal(signal.SIGCONT)
+        assert command.process.wait(90) != 0
+        assert "SWL-582" in command.output
+        (starts,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/starts")
+        assert starts.read_text().startswith("nas\nnas\n")
+
+        world.leader(leader)
+        eventually(lambda: world.stratoswarm(*words, "--dry-run").returncode == 0, "both nodes connected")
+        world.stratoswarm_ok(*words)
+        assert path.read_bytes() == backup
+        assert node_of(world, "db") == ["nas"]

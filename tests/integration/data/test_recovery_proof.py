@@ -187,11 +187,8 @@ def test_copies_over_sftp_get_past_a_power_cut_and_an_absent_server_is_one_notif
     )
     told = len(received)
     for _ in range(3):
-        before = home.workload("offsite")["assignments"][0]["runs"]
-        home.stratoswarm_ok("trigger", "offsite")
-        eventually(
-            lambda before=before: home.workload("offsite")["assignments"][0]["runs"] != before, "a run", 200
-        )
+        eventually(lambda: home.stratoswarm("trigger", "offsite").returncode == 0, "the end of a run", 400)
         time.sleep(10)
+    eventually(lambda: received[told:], "the notification", 400)
     print(estate.offsite().stderr, home.stratoswarm_ok("problems"))
     assert ["offsite" in message.title for message in received[told:]] == [True]

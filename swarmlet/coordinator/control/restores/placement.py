@@ -15,6 +15,7 @@ from swarmlet.coordinator.control.deployments import deploy, file_volumes
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.restores import new_pins
 from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -188,6 +189,7 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                 items = (await deploy.deploy(context, replace(request.deployment, found=found))).items
             await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
             await steps.begin_waiting(() if request.only else (row.workload_id for row in rows))
+            await new_pins.make_final(context, items)
     except SwarmletError as failure:
         if not restored:
             raise

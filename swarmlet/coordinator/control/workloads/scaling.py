@@ -42,7 +42,7 @@ from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import ClosedEnv, WorkloadSpec, ends_by_itself
 
 
-async def _apply_decision(
+async def apply_decision(
     context: Context,
     decide: Callable[[WorkloadRecord], tuple[Rollout, int]],
     row: WorkloadRecord,
@@ -102,7 +102,7 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     if replicas:
         _check_domains(context, row, row.spec, replicas)
     intent = context.intent(ScaleRequest(replicas=replicas))
-    return await _apply_decision(
+    return await apply_decision(
         context, lambda row: (sized(row.rollout, row.numbers, replicas), row.version), row, intent
     )
 
@@ -179,7 +179,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             f"no update of {row.spec.name} {state}", f"stratoswarm update status {row.spec.name}"
         )
 
-    return await _apply_decision(context, decide, row, context.intent(SteerRequest(action=action)))
+    return await apply_decision(context, decide, row, context.intent(SteerRequest(action=action)))
 
 
 def _steer_waiting(
@@ -221,7 +221,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
         after_s = max(context.services.clock.wall_ms() // 1000, row.rollout.asked)
         return replace(row.rollout, asked=after_s + 1), row.version
 
-    return await _apply_decision(context, decide, row, context.intent())
+    return await apply_decision(context, decide, row, context.intent())
 
 
 def _who_moves(context: Context, advice: str) -> str:
@@ -268,7 +268,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         pins = {**rollout.pins, replica: target.node_uid}
         return replace(rollout, leaving=leaving, pins=pins, left=left_behind, stuck=""), row.version
 
-    return await _apply_decision(context, decide, row, context.intent(request))
+    return await apply_decision(context, decide, row, context.intent(request))
 
 
 def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:

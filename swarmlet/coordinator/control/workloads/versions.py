@@ -9,7 +9,8 @@ from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.access.roles import name_of
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments.differences import changed_fields
+from swarmlet.coordinator.control.deployments import old_pins
+from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads import scaling
 from swarmlet.coordinator.control.workloads.submissions import lost_image
@@ -18,6 +19,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.revisions import Revision
 from swarmlet.errors import Code, SwarmletError, invalid_request
+from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.versions import RollbackRequest, VersionList, VersionView
 from swarmlet.model.views import WorkloadView
@@ -69,6 +71,7 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
         raise invalid_request(f"the files of {subject} are no longer kept", hint) from None
     spec = replace(await with_secrets(context.reader, record.spec), replicas=row.wanted)
     services.publishing.refuse_taken([spec])
+    old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])
     return await scaling.exchange(context, row, spec, record.env, context.intent(request))
 
 
