@@ -26,7 +26,7 @@ export function Recovery({ path: [node = ""] }) {
     <div aria-live="polite">${job ? html`<ul class="rows"><${Transfer} of=${job} again=${again} /></ul>` : !failure && html`<${Loading} />`}</div>
     ${job?.recovery.length > 0 && html`<${Table} name="Apps of ${node}" columns=${["App", "State", "Restore to", "Backup", "Note"]}>
       ${job.recovery.map((one) => html`<tr key=${one.app}><th scope="row">${one.app}</th>${cell("State", STATES[one.state])}${cell("Restore to", one.to || "-")}
-        ${cell("Backup", one.made_ms ? html`${new Date(one.made_ms).toLocaleString()}, <${Moment} ms=${one.made_ms} />` : "-")}
+        ${cell("Backup", one.made_ms ? html`${new Date(one.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" })}, <${Moment} ms=${one.made_ms} />` : "-")}
         ${cell("Note", one.notes.join("; ") || "-")}</tr>`)}<//>`}
     ${planned.length > 0 && html`<p><strong>Changes after each backup will be lost.</strong> If ${node} may come back, waiting for it loses nothing.</p>
       <button type="button" class="danger" onClick=${() => begin({ apps: planned.map((one) => one.app) })}>Recover ${planned.length === 1 ? planned[0].app : `${planned.length} apps`}</button>`}`;
