@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import groupby
 from typing import Final
 from urllib.parse import quote, quote_plus, unquote
@@ -27,6 +27,16 @@ _PASSWORDS: Final = re.compile(
     r"""://[^\s:/@]{0,200}:([^\s@]{1,200})@|(?:pass\w{0,4}|pwd|secret|token|key)["']? ?[=:] ?["']?([^\s"'&;,]{1,200})""",  # noqa: E501
     re.IGNORECASE,
 )
+#: The values of options such as ``--requirepass``.
+_OPTIONS: Final = re.compile(
+    r"""(?<!\S)-[\w-]{0,40}(?:pass|pwd|secret|token|key)[\w-]{0,20}[ =]["']?([^\s"']{1,200})""", re.IGNORECASE
+)
+
+
+def passwords_in_command(words: Iterable[str]) -> list[str]:
+    """Return the passwords that a command has in its options, URLs and settings."""
+    line = " ".join(words)
+    return [*_OPTIONS.findall(line), *_passwords_in(line)]
 
 
 def redacted(text: str, secrets: Collection[str], variables: Collection[str]) -> str:

@@ -363,14 +363,15 @@ class Runner:
 
     async def _redacted(self, activity: _Activity, printed: str) -> str:
         """Return what a replica has printed, without its secrets and the values of its variables."""
-        from swarmlet.workloads.redaction import redacted  # noqa: PLC0415 - only after a failure
+        from swarmlet.workloads.redaction import passwords_in_command, redacted  # noqa: PLC0415 - rare
 
         provider = self._drivers.secrets if activity.spec.secrets else None
         try:
             secrets = await provider.values(self.job(activity.assignment)) if provider else []
         except (SwarmletError, NotYetError, OSError):
             return HIDDEN
-        return await asyncio.to_thread(redacted, printed, secrets, all_env(activity.spec).values())
+        values = [*all_env(activity.spec).values(), *passwords_in_command(activity.spec.command)]
+        return await asyncio.to_thread(redacted, printed, secrets, values)
 
     async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run) -> None:
         """Keep the outputs of an ended program before its end is reported; its log names missing ones."""

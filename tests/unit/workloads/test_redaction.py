@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.workloads.redaction import redacted
+from swarmlet.workloads.redaction import passwords_in_command, redacted
 
 PASSWORD = 'p@ss/w"rd 77!'
 
@@ -62,3 +62,15 @@ def test_no_long_secret_survives(before: str, secret: str, after: str) -> None:
 @pytest.mark.parametrize("line", ["password={}", '"api_key": "{}"', "DB_PASS = {}"])
 def test_what_reads_like_a_password_is_hidden_although_it_is_in_no_variable(line: str) -> None:
     assert redacted(line.format("hunter2"), [], []) == line.format("(sealed)")
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["redis-server", "--requirepass", "hunter2"],
+        ["sh", "-c", "app --api-token='hunter2' --port 6379"],
+        ["app", "redis://user:hunter2@db"],
+    ],
+)
+def test_a_password_in_the_command_is_found(command: list[str]) -> None:
+    assert set(passwords_in_command(command)) == {"hunter2"}
