@@ -18,7 +18,7 @@ from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
-from swarmlet.model.workload import ends_by_itself, keeps_running
+from swarmlet.model.workload import ends_by_itself, keeps_running, served_ports
 
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
@@ -237,8 +237,8 @@ def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> Chan
     failed = update.failed == version
     why = f"version {version} failed: {update.reason}" if failed else f"version {version} was taken back"
     if update.phase is not Phase.SETTLED:
-        crashing = _crashing(item, told_new=False)
-        if crashing:
+        earlier = tuple(replica for replica in item.assignments if replica.version != version)
+        if crashing := _crashing(replace(item, assignments=earlier), told_new=False):
             said = f"{update.reason if failed else why}; version {update.version} exits too: {crashing}"
             return ChangeStatus(said, End.FAILED)
         if update.obstacle not in _PATIENCE_S:
@@ -291,11 +291,14 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     if item.state is WorkloadState.FAILED:
         return ChangeStatus(item.reason or "it failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
-        return ChangeStatus("has ended well", End.THROUGH)
+        is_server = item.wanted and keeps_running(item.spec) and served_ports(item.spec)
+        said = "has exited with code 0, so its ports lead nowhere" if is_server else "has ended well"
+        return ChangeStatus(said, End.THROUGH)
     if item.spec.mode is Mode.DAEMON and not item.wanted:  # the scheduler has not counted its nodes yet
         return _waits(item) or ChangeStatus("is starting")
     crashing = _crashing(item, told_new=expected.change in {Change.CREATE, Change.REPLACE})
-    is_sick = expected.change is Change.UNCHANGED and cause_of(item).kind == CauseKind.CHECK_FAILED
+    fails_check = cause_of(item).kind == CauseKind.CHECK_FAILED or item.condition == "unhealthy"
+    is_sick = expected.change is Change.UNCHANGED and fails_check
     if crashing or (is_sick and not item.running):
         return ChangeStatus(crashing or item.reason, End.FAILED)
     live = _live(item)

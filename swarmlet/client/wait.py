@@ -249,7 +249,8 @@ def _next_of(entry: CatalogueEntry, replica: AssignmentView) -> str:
 
 def late(seconds: float | None, item: WorkloadView) -> SwarmletError:
     """Return the error of a workload that did not get ready in time."""
-    state = f"{item.state} ({item.reason})" if item.reason else str(item.state)
+    word = str(item.condition or item.state)
+    state = f"{word} ({item.reason})" if item.reason else word
     fields = {"workload": item.name, "seconds": f"{seconds or 0:g}", "state": state}
     if item.remedy:
         fields["instead"] = item.remedy

@@ -2,8 +2,9 @@
 
 Each port of a replica is tried until it accepts a connection, and then left alone: programs log or count
 connections that send nothing. It is tried once more at the start and the end of an update, and after it has
-refused a visitor. Many files publish ports that nothing uses, so one closed port among open ones counts only
-if it has refused a visitor, or if the version before an update had it open. Results are not stored.
+refused a visitor; if it has really closed, it is watched for a while once it is open again. Many files
+publish ports that nothing uses, so one closed port among open ones counts only if it has refused a visitor,
+or if the version before an update had it open. Results are not stored.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ _CLOSES_S: Final = 0.25
 _AT_ONCE, _MOST_PORTS = 32, 8
 #: Seconds for which a closed port that nobody misses is tried.
 _UNUSED_S: Final = 120.0
+#: Seconds for which a port is watched after it opens, if its workload has closed one before.
+_WATCHED_S: Final = 300.0
 #: The part of ``healthy_for`` after which the open ports of a new version are tried again.
 _AGAIN_AT: Final = 0.75
 #: Seconds for which a deployment waits to learn the open ports of the old versions.
@@ -80,6 +83,8 @@ class PortChecks:
         self._ports: dict[str, _Ports] = {}
         #: The ports that each workload with several had open before its last update.
         self._before: dict[str, set[int | None]] = {}
+        #: The workloads with a replica that stopped listening while it ran.
+        self._unsteady: set[str] = set()
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._follow(cluster.assignments)
 
@@ -103,6 +108,7 @@ class PortChecks:
                 self._follow(one.assignment_id for one in self._cluster.latest(workload_id).values())
             if row is None or row.stopping:
                 self._before.pop(workload_id, None)
+                self._unsteady.discard(workload_id)
 
     def refused(self, assignment_id: str, port: int | None) -> None:
         """Try a port of a replica again that has refused a visitor."""
@@ -178,6 +184,7 @@ class PortChecks:
     async def _until_listening(self, key: str) -> None:
         cluster, clock = self._cluster, asyncio.get_running_loop().time
         began, is_confirmed = clock(), False
+        closed_at = began
         while (record := cluster.assignments.get(key)) and is_live(record) and not record.stop:
             if (known := self._ports.get(key)) is None:
                 break
@@ -189,12 +196,18 @@ class PortChecks:
                 await asyncio.sleep(_AGAIN_AT * self._spec_of(record).update.healthy_for_s)
                 known.open.clear()
                 is_confirmed = True
+            elif is_settled and record.workload_id in self._unsteady:
+                await asyncio.sleep(_LONGEST_S)
+                known.open.clear()
+                if clock() - closed_at > _WATCHED_S:
+                    self._unsteady.discard(record.workload_id)
             elif is_settled and (not closed or clock() - began > _UNUSED_S):
                 open_before = len(known.open)
                 await asyncio.sleep(_LONGEST_S)  # visitors of a port that comes and goes cause no flood
                 if len(known.open) == open_before and self._ports.get(key) is known:
                     break
             else:
+                closed_at = clock()
                 await asyncio.sleep(_pause_s(clock() - began, is_metered=self._is_metered(record.node_uid)))
         self._followed.discard(key)
 
@@ -218,6 +231,8 @@ class PortChecks:
         else:
             cluster.closed_ports.pop(key, None)
         has_begun = listens and not cluster.listening.get(key)
+        if cluster.listening.get(key) and not listens:
+            self._unsteady.add(record.workload_id)
         cluster.listening[key] = listens
         if has_begun:
             self._on_listening(record.workload_id)

@@ -122,6 +122,8 @@ def test_a_version_that_failed_is_over_when_the_one_before_does_not_run_either()
     assert now.end is End.FAILED
     assert told is not None
     assert "version 3 exits too" in told.what
+    failed = tuple(msgspec.structs.replace(replica, version=4) for replica in coming)
+    assert not change_status(change(Change.UPDATE, 4), msgspec.structs.replace(item, assignments=failed)).end
 
 
 def test_a_batch_has_got_through_when_its_tasks_began() -> None:

@@ -21,7 +21,7 @@ from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
-from swarmlet.model.workload import ends_by_itself, is_service, keeps_running
+from swarmlet.model.workload import ends_by_itself, is_service, keeps_running, served_ports
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
 START_MS: Final = 300_000
@@ -77,6 +77,8 @@ def of_workload(
     failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas
     if failed is not None:  # also after the version that came back has run to its end
         yield _of_update(row, workload)
+    elif status.state is WorkloadState.SUCCEEDED and _should_serve(row):
+        yield _of_exit(row, status, workload)
     if status.state in _QUIET:
         return
     latest = cluster.latest(row.workload_id)
@@ -159,6 +161,24 @@ def _of_update(row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
         rollout.since_ms,
         workload=workload,
         cause=cause_of(rollout),
+    )
+
+
+def _should_serve(row: WorkloadRecord) -> bool:
+    spec = row.spec
+    return bool(row.wanted and keeps_running(spec) and not spec.one_off and served_ports(spec))
+
+
+def _of_exit(row: WorkloadRecord, status: WorkloadStatus, workload: AffectedWorkload) -> Symptom:
+    key, name = f"exit:{row.workload_id}:{row.version}", workload.name
+    return Symptom(
+        key,
+        ProblemKind.WORK_DOWN,
+        key,
+        "it exited with code 0 and is not restarted, so its ports lead nowhere",
+        f"{_LOGS} {name};  if it is meant to exit:  stratoswarm stop {name}",
+        status.since_ms,
+        workload=workload,
     )
 
 

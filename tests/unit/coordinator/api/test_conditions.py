@@ -333,6 +333,34 @@ async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_
         checks.cancel()
 
 
+async def test_a_port_that_has_closed_once_is_watched_without_visitors(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("swarmlet.coordinator.port_checks._LONGEST_S", 0.01)
+    async with cluster(tmp_path) as client:
+        state, network = client.parts.cluster, client.services.network
+        db, web = await deploy(client, {**SERVICE, "name": "db", "port": 5432}, {**SERVICE, "name": "web"})
+        for workload_id in (web, db):
+            await observe(client, key := (await replicas(client, workload_id))[0], State.RUNNING)
+        checks = PortChecks(state, network, None, lambda _: False, lambda _: None)
+        running = asyncio.create_task(checks.run(client.parts.store))
+        for turn_number, is_open in enumerate((True, False, True, False)):
+            network.put_report(client.uids[0], NetworkReport(db, ready={key: (5432,)} if is_open else {}))
+            if turn_number == 1:
+                await asyncio.sleep(0.05)
+                checks.refused(key, 5432)
+            await client.parts.until(lambda is_open=is_open: state.listening.get(key) is is_open)
+        running.cancel()
+
+
+async def test_a_service_that_exits_with_0_is_a_problem_if_a_port_leads_to_it(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        for service in (WEB, {**SERVICE, "name": "job"}):
+            (key,) = await started(client, {**service, "restart": "never"})
+            await observe(client, key, State.SUCCEEDED, exit_code=0)
+        assert await summaries(client) == ["web is down"]
+        await client.ask("POST", "/v1/workloads/web/stop", {})
+        assert await summaries(client) == []
+
+
 async def test_advice_for_a_file_has_no_options_of_run(tmp_path) -> None:
     async with cluster(tmp_path) as client:
         large = {**SERVICE, "name": "db", "resources": {"memory_mb": 900_000}}
