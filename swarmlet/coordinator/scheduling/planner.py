@@ -56,6 +56,7 @@ from swarmlet.coordinator.scheduling.replica_steps import (
     ImageKey,
     PlanContext,
     Step,
+    is_sent_away,
     judge,
     patience,
 )
@@ -334,13 +335,15 @@ class _Planner:
         *,
         singleton: bool,
     ) -> Step:
-        step = judge(record, node, self._context, singleton=singleton, version=workload.version)
+        is_sent = record is not None and is_sent_away(workload, record, node)
+        context = self._context._replace(suspended=None) if is_sent else self._context
+        step = judge(record, node, context, singleton=singleton, version=workload.version)
         if step is Step.KEEP and record is not None and misses_volume(self._cluster, workload, record):
             return Step.STOP  # it waits without a node, since its volume may be restored on any
         # A node that is cut off continues its cron workload: a second node would run each job twice.
         stays = workload.spec.mode is Mode.CRON and workload.spec.on_partition is not OnPartition.STOP
         lives = record is not None and is_live(record)
-        if stays and lives and step in {Step.MOVE, Step.HOLD}:
+        if stays and lives and not is_sent and step in {Step.MOVE, Step.HOLD}:
             return Step.KEEP
         # A replica that runs to its end may finish on a drained node, unless that machine is about to go.
         finishing = record is not None and is_finishing(record, workload.spec) and not (node and node.notice)

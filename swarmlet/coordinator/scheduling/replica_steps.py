@@ -11,7 +11,8 @@ from typing import NamedTuple
 from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.membership import PAST, NodeState
-from swarmlet.model.records import AssignmentRecord, NodeRecord
+from swarmlet.model.pins import is_pinned_to, pin_of
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.states import AssignmentState
 
 #: Seconds between a lapsed lease and a reassignment (N4): a node stops its singletons well before.
@@ -102,6 +103,18 @@ def judge(
     step = _judge_live(current, node) if is_live(current) else Step.PLACE
     is_reassignment = step is Step.MOVE or current.state is AssignmentState.LOST
     return Step.HOLD if is_reassignment and context.suspended is not None else step
+
+
+def is_sent_away(workload: WorkloadRecord, current: AssignmentRecord, node: NodeRecord | None) -> bool:
+    """Return whether a person has decided that a replica leaves a node that is down.
+
+    Its data was restored on another node, or it was pinned to another one. So it does not wait for its node.
+    """
+    if node is None or node.state is not NodeState.DOWN:
+        return False
+    moved = workload.rollout.moved.get(current.replica)
+    is_restored = moved is not None and current.epoch <= moved.epoch and moved.node_uid != node.node_uid
+    return is_restored or (pin_of(workload.spec) is not None and not is_pinned_to(workload.spec, node))
 
 
 def _judge_live(current: AssignmentRecord, node: NodeRecord | None) -> Step:
