@@ -9,8 +9,9 @@ from swarmlet.client import applications, wait
 from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
-from swarmlet.errors import Code, SwarmletError
+from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.names import to_node_name
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.volume_list import VolumeView
 
 
@@ -27,6 +28,8 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
     Raises:
         SwarmletError: There is no such application, it does not end, or a volume cannot be removed.
     """
+    if name == OFFSITE_APP and api.offsite.get().on:
+        raise usage_error(f"{name} makes the off-site copies", "to turn them off:  stratoswarm offsite off")
     if with_volumes:
         api.volumes.list()  # refuses a user who may not remove them, before anything has changed
     removed = api.deployments.remove(name)

@@ -30,6 +30,7 @@ from swarmlet.model.offsite import (
 from swarmlet.model.offsite_workload import CONTENT, FILES, NO_SUCH_BACKUP, SSH_KEY, WRONG_PASSWORD
 from swarmlet.model.text import printable
 from swarmlet.model.views import WorkloadView
+from swarmlet.transfer.backup_folder import BACKUP_NAME
 
 _REMOTE: Final = re.compile(r"(s3|sftp|rest|b2|azure|gs|swift|rclone):\S+")
 _MOST_FILE, _MOST_SHEET = 32 * 1024, 1024 * 1024
@@ -75,8 +76,9 @@ def turn_on(
             _write(place.sheet, text)
         try:
             task = api.offsite.prepare(request)
-            reporter.say(f"opens {without_password(place.repository)}")
-            _output_of(api, task)
+            reporter.say(f"opens {without_password(place.repository)} and fetches what the folder lacks")
+            for name in filter(BACKUP_NAME.fullmatch, _output_of(api, task).splitlines()):
+                reporter.say(f"fetched {name}")
         except SwarmletError as failure:
             if earlier is None and failure.code in {Code.OFFSITE_FAILED, Code.REQUEST_REFUSED}:
                 place.sheet.unlink(missing_ok=True)

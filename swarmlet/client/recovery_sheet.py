@@ -44,7 +44,7 @@ _INSTRUCTIONS: Final = """\
 #    that is ready in the list:
 #
 #      stratoswarm nodes ls
-#      stratoswarm volume restore "$(ls backups/APP-[0-9]*Z.tar | tail -n 1)" --to NODE --replace
+#      stratoswarm volume restore "$(ls backups/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
 # 5. Remove the old nodes with stratoswarm nodes rm, share a folder for new backups, and turn the copies
 #    on again with stratoswarm offsite on. It finds its passwords in this file.

@@ -27,6 +27,7 @@ SSH_KEY: Final = "SSH_KEY_FILE"
 FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
 SSH_OPTIONS: Final = f"-i ${SSH_KEY} -o StrictHostKeyChecking=accept-new -o ServerAliveInterval=60"
 
+_TASK_CACHE: Final = "/tmp/cache"  # noqa: S108 - in a container
 _PERIODS: Final = {"h": "hourly", "d": "daily", "w": "weekly", "m": "monthly", "y": "yearly"}
 
 # restic tries an absent server again for a quarter of an hour, so each script first asks with a time limit.
@@ -41,8 +42,29 @@ soon() (
 probe() {{ soon "${{1:-120}}" cat config --no-lock >/dev/null; }}
 """
 
-# ``init`` refuses a repository that exists, and creates a bucket that does not.
-_OPEN: Final = "soon 30 init || probe 15\n"
+# ``fetch FILE SNAPSHOT`` brings one backup into its folder, and prints its name.
+_FETCH: Final = """\
+part=$FOLDER/.offsite.partial
+trap 'rm -f "$part"' EXIT
+fetch() {
+  rm -f "$part" && (file=$1; shift; umask 077; set -C; run dump --no-lock "$@" "$file" >"$part") &&
+    chown "$(stat -c %u:%g "$FOLDER")" "$part" && sync && mv -f "$part" "$1" && basename "$1"
+}
+"""
+
+# ``init`` refuses a repository that exists, and creates a bucket that does not. A new folder first gets the
+# newest backup of each application, because its own copies become the latest ones.
+_OPEN: Final = f"""\
+soon 30 init && exit
+probe 15 || exit
+{_FETCH}\
+last=$(run snapshots --no-lock --host "$CLUSTER" --latest 1 --json) || exit
+case $last in *'"id"'*) ;; *) exit 0 ;; esac
+files=$(run ls --no-lock --host "$CLUSTER" latest "$FOLDER") || exit
+for file in $(echo "$files" | grep -Ex "$FOLDER/[a-z0-9-]+-[0-9]{{8}}T[0-9]{{6}}Z[.]tar" | sort -r); do
+  ls "${{file%-*}}"-????????T??????Z.tar >/dev/null 2>&1 || fetch "$file" --host "$CLUSTER" latest || exit
+done
+"""
 
 # A run that a power cut has ended leaves its lock, which counts as stale after half an hour at the latest.
 # Exit code 3 means that a file vanished, as an old backup does after a new one.
@@ -78,10 +100,8 @@ set -- $(echo "$found" | awk -v RS=, -F '"' -v before="$FOLDER/$WANTED-$BEFORE" 
   $(NF-3) == "snapshot" && snapshot == "" {{ snapshot = $(NF-1) }}
   END {{ if (best) print best, snapshot }}')
 [ $# = 2 ] || exit {NO_SUCH_BACKUP}
-part=$FOLDER/.offsite.partial
-trap 'rm -f "$part"' EXIT
-rm -f "$part" && (umask 077; set -C; run dump --no-lock "$2" "$1" >"$part") || exit
-chown "$(stat -c %u:%g "$FOLDER")" "$part" && sync && mv -f "$part" "$1" && basename "$1"
+{_FETCH}\
+fetch "$1" "$2"
 """
 
 
@@ -121,17 +141,18 @@ def copy_deployment(request: OffsiteRequest, cluster_id: str, node_uid: str) -> 
     return DeployRequest(app=OFFSITE_APP, workloads=(workload,))
 
 
-def open_task(request: OffsiteRequest, node_uid: str) -> SubmitRequest:
-    """Return the task that opens a repository, or creates it if there is none."""
-    return _restic(
-        f"{OFFSITE_APP}-open", _OPEN, request.image or IMAGE, request.variables, [f"id=={node_uid}"]
-    )
+def open_task(request: OffsiteRequest, cluster_id: str, node_uid: str) -> SubmitRequest:
+    """Return the task that creates a repository, or opens it and fetches what the folder lacks."""
+    folder = Folder(request.folder, f"{DATA}/{request.folder}", read_only=False)
+    env = request.variables | {"CLUSTER": cluster_id, "FOLDER": folder.path, "RESTIC_CACHE_DIR": _TASK_CACHE}
+    task = _restic(f"{OFFSITE_APP}-open", _OPEN, request.image or IMAGE, env, [f"id=={node_uid}"])
+    return replace(task, folders=(folder,))
 
 
 def download_task(copier: WorkloadSpec, app: str, before: str) -> SubmitRequest:
     """Return the task that brings the last backup of an application before a time back into its folder."""
     folder = replace((copier.folders or ())[0], read_only=False)
-    asked = {"FOLDER": folder.path, "WANTED": app, "BEFORE": before, "RESTIC_CACHE_DIR": "/tmp/cache"}  # noqa: S108
+    asked = {"FOLDER": folder.path, "WANTED": app, "BEFORE": before, "RESTIC_CACHE_DIR": _TASK_CACHE}
     task = _restic(f"{OFFSITE_APP}-get", _GET, copier.image or IMAGE, copier.env | asked, copier.constraints)
     return replace(task, folders=(folder,))
 

@@ -57,7 +57,7 @@ def recover(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not args.yes:
         _ask(args.node, planned, api, render)
     done = restores.recover(api, args.node, replace(request, apps=tuple(one.app for one in planned)), render)
-    return _report(args, done, len(planned) == len(plan.recovery), api, render)
+    return _report(args, done, [one.app for one in plan.recovery if one not in planned], api, render)
 
 
 def _show(views: Sequence[RecoveryView], render: Renderer) -> None:
@@ -83,7 +83,9 @@ def _ask(node: str, planned: Sequence[RecoveryView], api: Api, render: Renderer)
     agree(f"this would start {what}", f"start {what}", f"bring {node} back, which loses nothing", api, render)
 
 
-def _report(args: argparse.Namespace, done: TransferView, is_all: bool, api: Api, render: Renderer) -> Exit:
+def _report(
+    args: argparse.Namespace, done: TransferView, left: list[str], api: Api, render: Renderer
+) -> Exit:
     recovered = [one for one in done.recovery if one.state is RecoveryState.RECOVERED]
     for one in recovered:
         render.out(f"{one.app} is restored on {one.to}")
@@ -94,6 +96,9 @@ def _report(args: argparse.Namespace, done: TransferView, is_all: bool, api: Api
             Code.RECOVERY_INCOMPLETE, detail=detail, node=args.node, hint="run the same command again"
         )
     code = Exit.DONE if args.detach else follow_changes(done.changes, api, render, None)
-    if is_all and not args.app:
+    if left:
+        detail = f"not recovered: {few(left, 10)}"
+        raise error(Code.RECOVERY_INCOMPLETE, detail=detail, node=args.node, hint="see the notes above")
+    if not args.app:
         render.say(f"nothing waits for {args.node} any more; to remove it:  stratoswarm nodes rm {args.node}")
     return code

@@ -21,6 +21,7 @@ from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import PAST, NodeState, start_or_remove
 from swarmlet.model.names import few
+from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volume_list import VolumeList, VolumeView
@@ -190,8 +191,9 @@ async def leave(context: Context, node: NodeRecord, hint: str, *, agreed: bool) 
     """
     cluster = context.services.cluster
     replicas_here, declared = list(at_home(cluster, node.node_uid)), _declared(cluster, node)
-    if (replicas_here or declared) and not agreed:
-        raise left_behind(node, replicas_here, hint, declared)
+    with_data = [one for one in replicas_here if not is_offsite(one[0].spec)]  # that has only a cache
+    if (with_data or declared) and not agreed:
+        raise left_behind(node, with_data, hint, declared)
     replicas: dict[str, list[int]] = {}
     for workload, replica in replicas_here:
         replicas.setdefault(workload.workload_id, []).append(replica)

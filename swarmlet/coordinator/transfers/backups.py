@@ -21,7 +21,7 @@ from swarmlet.model.backup_layout import COORDINATOR, protection_warning
 from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.in_place import why_not_copied
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -195,7 +195,7 @@ def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | Non
 def lender_of(
     cluster: ClusterState, request: BackupRequest | FetchRequest | FolderRestoreRequest
 ) -> NodeRecord:
-    """Return the node that lends the folder for a backup.
+    """Return the node that lends the folder for a backup; one that is down counts only if all are.
 
     Raises:
         SwarmletError: ``SWL-608``: none does, or several do; ``SWL-576``: it cannot be reached now.
@@ -203,6 +203,7 @@ def lender_of(
     lenders = lenders_of(cluster, request.folder, request.node)
     if not lenders:
         raise invalid_request(*_not_lent(request.folder, request.node))
+    lenders = [node for node in lenders if node.state is not NodeState.DOWN] or lenders[:1]
     if len(lenders) > 1:
         names = few(sorted(node.name for node in lenders), 5)
         raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {lenders[0].name}")

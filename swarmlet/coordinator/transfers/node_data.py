@@ -12,7 +12,7 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.coordinator.transfers.application_lookup import Application, application_of, node_of, owner_of
 from swarmlet.model import proxy_workload
-from swarmlet.model.offsite import OFFSITE_APP
+from swarmlet.model.offsite import OFFSITE_APP, is_offsite
 from swarmlet.model.pins import is_pinned_to
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -22,7 +22,7 @@ from swarmlet.model.workload import WorkloadSpec
 #: The cluster's own applications, each with the command that brings it to another node.
 OWN_APPS = {
     proxy_workload.APP: "stratoswarm domains on NODE --leave-volumes",
-    OFFSITE_APP: "stratoswarm offsite on",
+    OFFSITE_APP: "stratoswarm offsite on URL",
 }
 
 
@@ -58,6 +58,7 @@ def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
         row
         for row in cluster.workloads.values()
         if row.spec.mode is not Mode.DAEMON and is_pinned_to(row.spec, node) and not is_over(cluster, row)
+        if row.spec.app or not is_offsite(row.spec)
     )
     without_data = {app.name: AppOnNode(app, {}) for app in _applications(cluster, pinned)}
     return [one for _, one in sorted((without_data | found).items())]

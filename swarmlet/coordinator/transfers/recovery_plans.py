@@ -16,6 +16,7 @@ from swarmlet.coordinator.transfers.restore_plans import group_of, stand_in
 from swarmlet.model.backups import RecoveryState, RecoveryView
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.names import few
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.pins import is_pinned_to, without_pins
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Mode
@@ -62,6 +63,8 @@ def why_no_backup(cluster: ClusterState, app: AppOnNode) -> str:
         if place
         else "no folder has a usable backup"
     )
+    if any(not cluster.workloads[item].stopping for item in cluster.names.of_app(OFFSITE_APP)):
+        where += "; to fetch the off-site copy into a folder of another node:  stratoswarm offsite on URL"
     return f"{where}; with a file:  stratoswarm volume restore FILE --to NODE --replace"
 
 

@@ -6,6 +6,7 @@ import contextlib
 import io
 import json
 import os
+import random
 import re
 import shutil
 import subprocess
@@ -70,6 +71,9 @@ class Estate:
         words = [f"{tools()}/weed", "server", f"-dir={self.bucket}", f"-ip={self.cloud.address}", "-s3"]
         words += [f"-s3.config={config}", "-master.volumeSizeLimitMB=500", "-volume.max=50"]
         words += ["-master.telemetry=false", "-volume.preStopSeconds=0"]
+        # It names its sockets in /tmp after its ports, so two servers must not have the same.
+        first = random.randrange(20000, 22000, 3)
+        words += (f"-{part}.port={first + at}" for at, part in enumerate(("master", "volume", "filer")))
         server = self.home.start(words, "s3.log", self.cloud)
         eventually(lambda: self.home.get(self.home.desk, self.cloud.address, 8333), "S3 answering", 90)
         return server

@@ -85,7 +85,24 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
             assert (key in shown, key.encode() in stored) == (False, False)
         assert not estate.has_in_bucket(PASSWORD)
 
+        assert "offsite off" in home.stratoswarm("rm", "swarmlet-offsite").stderr
+
+        # The folder's node is lost, and the copies go on from a new one that starts empty.
         estate.destroy("nas")
+        shutil.rmtree(folder)
+        folder.mkdir()
+        estate.join("box", SWARM_FOLDERS=f"backups={folder}")
+        home.wait_state("nas", "down")
+        assert "is away" in estate.offsite("get", "git").stderr
+        assert "off-site copy" in home.stratoswarm("nodes", "recover", "nas").stdout
+        moved_ms = int(time.time() * 1000)
+        assert "fetched git-" in estate.turn_on().stderr
+        eventually(lambda: (home.ask("/v1/offsite")["copied_ms"] or 0) > moved_ms, "a copy from box", 180)
+        home.stratoswarm_ok("nodes", "recover", "nas", "--yes", timeout_s=120)
+        says(home, "db", f"nas box {PASSWORD} {SECRET}.")
+        home.stratoswarm_ok("nodes", "rm", "nas")
+
+        estate.destroy("box")
         home.coordinator.kill()
         for lost in (folder, home.cluster_dir):
             shutil.rmtree(lost)

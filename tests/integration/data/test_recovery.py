@@ -116,7 +116,10 @@ def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_nod
     assert "name one of" in world.stratoswarm("nodes", "recover", "nas", "--app", "gti").stderr
     assert not [*(world.directory / "mini").glob("volumes/*/db.0.data")]
 
-    assert "git is restored on mini" in world.stratoswarm_ok("nodes", "recover", "nas", "--yes")
+    assert "nas is down" in world.stratoswarm("nodes", "recover", "nas", "--to", "nas").stderr
+    partly = world.stratoswarm("nodes", "recover", "nas", "--yes")
+    assert "git is restored on mini" in partly.stdout
+    assert (partly.returncode, "not recovered: notes" in partly.stderr) == (1, True)
     says(world, "db", "starts: nas mini.")
     assert [node_of(world, name) for name in ("db", "web", "tick", "pad")] == [["mini"]] * 3 + [[]]
     assert good.exists()
@@ -176,6 +179,26 @@ def test_a_recovered_app_that_crashes_is_not_rolled_back_to_its_lost_node(world:
     for name in ("db", "web"):
         assert world.workload(name)["spec"]["constraints"] == ["name==mini"]
     assert node_of(world, "db") == ["mini"]
+
+
+def test_apps_and_their_schedules_come_back_when_most_nodes_are_lost_at_once(
+    world: World, nas: Running
+) -> None:
+    other = world.device("pi", token=world.token())
+    world.wait_state("pi", "ready")
+    nightly = {"mode": "cron", "schedule": "0 4 * * *", "command": ["true"], "constraints": ["name==nas"]}
+    deploy(world, "git", db=service("nas"), nightly=nightly)
+    deploy(world, "notes", pad=service("nas") | {"constraints": ["name!=pi"]})
+    if node_of(world, "pad") != ["nas"]:
+        world.stratoswarm_ok("migrate", "pad", "--to", "nas")
+    for app in ("git", "notes"):
+        back_up(world, app)
+    other.kill()
+    lose(world, nas)
+    world.wait_state("pi", "down")
+    world.stratoswarm_ok("nodes", "recover", "nas", "--yes")
+    assert [node_of(world, name) for name in ("db", "pad")] == [["mini"]] * 2
+    assert max(world.workload("nightly")["assignments"], key=lambda one: one["epoch"])["node"] == "mini"
 
 
 def test_an_empty_replacement_does_not_push_the_good_backup_out(

@@ -176,7 +176,7 @@ def test_copies_over_sftp_get_past_a_power_cut_and_an_absent_server_is_one_notif
         estate.cut_power("nas")
         eventually(lambda: home.ask("/v1/offsite")["failure"], "the failure", 120)
         assert [*(tmp_path / "repository/locks").iterdir()]
-        home.stratoswarm("trigger", "offsite")  # refused if the node is already trying again
+        eventually(lambda: home.stratoswarm("trigger", "offsite").returncode == 0, "the end of that run", 60)
         eventually(lambda: home.ask("/v1/offsite")["copied_ms"] > first["copied_ms"], "the next copy", 300)
         same = f"restic dump latest /data/photos/film | cmp - {photos}/film"
         estate.shell(f". {estate.sheet}; restic check --read-data; {same}")

@@ -60,7 +60,8 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove applications; their data stays unless the user asks for it."""
 
     def remove_one(name: str) -> None:
-        if args.volumes and not args.yes and (volumes := app_removal.volumes_of(api, name)):
+        volumes = app_removal.volumes_of(api, name) if args.volumes else []
+        if volumes and not args.yes:
             what = f"{name} with the data in {_listed(volumes)}"
             agree(
                 f"this deletes {what}",
@@ -71,6 +72,8 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             )
         kept = app_removal.remove(api, name, render, with_volumes=args.volumes)
         render.out(name)
+        if volumes:
+            render.say(f"deleted {_listed(volumes)}")
         if kept:
             render.say(
                 f"its data stays in {_listed(kept)}; to delete that too:  stratoswarm rm {name} --volumes"

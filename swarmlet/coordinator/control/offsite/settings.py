@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.offsite.timing import copier_of, is_running, l
 from swarmlet.coordinator.control.workloads import submissions
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import SetSecret, SteerWorkload
 from swarmlet.coordinator.transfers.backups import lender_of, lenders_of
@@ -68,9 +69,8 @@ async def status(context: Context) -> OffsiteView:
 
 async def prepare(context: Context, request: OffsiteRequest) -> WorkloadView:
     """Create the task that opens the repository, or creates it; copies never create one."""
-    return await submissions.submit(
-        context, offsite_workload.open_task(request, _node_for(context, request).node_uid)
-    )
+    cluster_id, node = context.services.cluster.cluster.cluster_id, _node_for(context, request)
+    return await submissions.submit(context, offsite_workload.open_task(request, cluster_id, node.node_uid))
 
 
 async def turn_on(context: Context, request: OffsiteRequest) -> OffsiteView:
@@ -99,6 +99,11 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
     cluster = context.services.cluster
     if (row := copier_of(cluster)) is None:
         raise invalid_request("off-site copies are off", "stratoswarm offsite on URL")
+    if not any(is_pinned_to(row.spec, one) and one.state in HEARD_OF for one in cluster.nodes.values()):
+        raise invalid_request(
+            "the node that makes the off-site copies is away",
+            "start it; if it is lost, share the folder on another node and run  stratoswarm offsite on URL",
+        )
     before = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(request.before))
     return await submissions.submit(
         context, offsite_workload.download_task(cluster.whole_spec(row.workload_id), request.app, before)

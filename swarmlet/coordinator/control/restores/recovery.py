@@ -20,7 +20,7 @@ from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans
-from swarmlet.coordinator.transfers.backups import lenders_of
+from swarmlet.coordinator.transfers.backups import lenders_of, why_unreachable
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_data import AppOnNode
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -71,6 +71,8 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
     cluster, node = context.services.cluster, await lookup.named_whole(context, ref)
     _refuse_present(context, node)
     wanted = lookup.member_named(context, request.to) if request.to else None
+    if wanted and (reason := why_unreachable(cluster, wanted)):
+        raise invalid_request(reason, "name a node that is ready:  stratoswarm nodes ls")
     if request.folder and not lenders_of(cluster, request.folder, ""):
         raise invalid_request(
             f"no node lends a folder named {request.folder}", "stratoswarm nodes ls -o wide"
