@@ -114,7 +114,8 @@ def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
     """Return whether a workload that was deployed earlier starts only now, as after a task that failed."""
     has_run = any(replica.restarts or replica.exit_code is not None for replica in item.assignments)
     goes_on = expected.change in {Change.UNCHANGED, Change.ADJUST, Change.SCALE}
-    return goes_on and item.state is WorkloadState.STARTING and not item.running and not has_run
+    is_starting = item.state is WorkloadState.STARTING and not item.condition
+    return goes_on and is_starting and not item.running and not has_run
 
 
 def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[[], bool]) -> ChangeStatus:
@@ -158,6 +159,20 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         serves = "the update is paused, and earlier replicas go on"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
     return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
+
+
+def timed_out(expected: ChangeView, item: WorkloadView, seconds: float) -> SwarmletError:
+    """Return the error after a time limit; an update that is being rolled back has failed already."""
+    if item.update is None or item.update.failed != expected.version or item.version == expected.version:
+        return wait.late(seconds, item)
+    return error(
+        Code.UPDATE_FAILED,
+        workload=item.name,
+        version=str(expected.version),
+        reason=item.update.reason,
+        serves=f"version {item.version} is coming back",
+        look=f"stratoswarm logs --previous {item.name}",
+    )
 
 
 def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletError:

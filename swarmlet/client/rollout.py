@@ -21,6 +21,7 @@ from swarmlet.client.progress import (
     failure,
     in_application,
     is_first_start,
+    timed_out,
     with_doubts,
 )
 from swarmlet.client.reporter import Reporter
@@ -114,7 +115,7 @@ def follow(
                     reporter.say("the rest goes on without being watched; look: stratoswarm ps")
                     return
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
-                raise wait.late(limit, item)
+                raise timed_out(followed.told, item, limit)
         pending = pending or [_Followed(api, told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)

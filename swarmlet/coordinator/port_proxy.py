@@ -239,6 +239,12 @@ class PortProxy:
                 target = f"port {wanted.target}" if wanted.target else "$SWARM_PORT"
                 yield f"the last visitor of port {port.number} found nothing that listens on {target}: {why}"
 
+    def forget_refusals(self, workload_id: str) -> None:
+        """Forget the visitors that a workload has refused, once it listens again."""
+        for port, wanted in self._wanted.items():
+            if wanted.workload_id == workload_id and not port.is_udp:
+                self.connections.refusals.pop(port.number, None)
+
     def full(self, workload: WorkloadRecord) -> Iterator[str]:
         """Yield a sentence for each way to a workload that has its share of connections."""
         ways: dict[ShareKey, str] = {workload.spec.name: "connections from other nodes"}

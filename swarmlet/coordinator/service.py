@@ -278,7 +278,7 @@ class Coordinator:
             self._members.network.state,
             self._members.open_stream,
             self._is_metered,
-            self._planning.replan,
+            self._on_listening,
         )
         carried.on_refused = self._port_checks.refused
         state_writer.on_changed(self._port_checks.changed)
@@ -411,6 +411,10 @@ class Coordinator:
         if self._failure is not None:
             raise error(Code.INTERNAL, detail=f"the network engine ended: {self._failure}")
         return self._ending
+
+    def _on_listening(self, workload_id: str) -> None:
+        self._publishing.forget_refusals(workload_id)
+        self._planning.replan(workload_id)
 
     def _restart_in_group(self) -> None:
         """Restart as a member of a group, once the request for it was answered.

@@ -7,7 +7,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from swarmlet.client.progress import End, Neighbours, change_status, failure, in_application, with_doubts
+from swarmlet.client.progress import (
+    End,
+    Neighbours,
+    change_status,
+    failure,
+    in_application,
+    is_first_start,
+    timed_out,
+    with_doubts,
+)
 from swarmlet.client.wait import late
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.membership import NodeState
@@ -222,3 +231,15 @@ def test_a_rollback_after_which_nothing_runs_is_no_success() -> None:
     item = web(assignments=here(node_state=NodeState.DOWN), running=0, update=update)
     assert change_status(change(Change.UPDATE), item).end is End.WAITS
     assert change_status(change(Change.UPDATE), msgspec.structs.replace(item, running=1)).end is End.THROUGH
+
+
+def test_a_time_limit_does_not_hide_that_an_update_has_failed() -> None:
+    told = change(Change.UPDATE, 4)
+    assert timed_out(told, exchanged(Phase.REVERTING, 3, 4), 60).code == "SWL-515"
+    assert timed_out(told, exchanged(Phase.ROLLING, 4), 60).code == "SWL-511"
+
+
+def test_nobody_waits_for_an_unchanged_service_that_has_turned_unhealthy() -> None:
+    told, item = change(Change.UNCHANGED), web(state=WorkloadState.STARTING, running=0, condition="unhealthy")
+    assert not is_first_start(told, item)
+    assert change_status(told, item).end is End.FAILED
