@@ -31,7 +31,7 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
     if name == OFFSITE_APP and api.offsite.get().on:
         raise usage_error(f"{name} makes the off-site copies", "to turn them off:  stratoswarm offsite off")
     if with_volumes:
-        api.volumes.list()  # refuses a user who may not remove them, before anything has changed
+        _refuse_absent_nodes(api, name)
     removed = api.deployments.remove(name)
     applications.remove_objects(filter(None, [removed.app]), api)
     for change in removed.items:
@@ -52,13 +52,17 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
     return [] if with_volumes else volumes
 
 
+def _refuse_absent_nodes(api: Api, name: str) -> None:
+    """Refuse to remove only some copies: an old one that stayed would become the application's data."""
+    silent = api.volumes.list().silent
+    if away := next((one for one in volumes_of(api, name) if one.node in silent and not one.lost), None):
+        raise usage_error(
+            f"{away.node} has a volume of {name} and does not answer, so nothing was removed",
+            f"start {away.node}; if it is lost, first run  stratoswarm nodes rm {away.node}",
+        )
+
+
 def _remove_volumes(api: Api, volumes: Iterable[VolumeView]) -> None:
-    """Remove all that can be removed, old copies first; then raise the first failure."""
-    failures = []
+    """Remove old copies first, so that the newest one stays if any does."""
     for volume in sorted(volumes, key=lambda one: (not one.leftover, one.used_ms)):
-        try:
-            api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)
-        except SwarmletError as failure:
-            failures.append(failure)
-    if failures:
-        raise failures[0]
+        api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)

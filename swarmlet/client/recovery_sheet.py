@@ -46,8 +46,9 @@ _INSTRUCTIONS: Final = """\
 #      stratoswarm nodes ls
 #      stratoswarm volume restore "$(ls backups/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
-# 5. Remove the old nodes with stratoswarm nodes rm, share a folder for new backups, and turn the copies
-#    on again with stratoswarm offsite on. It finds its passwords in this file.
+# 5. Remove each old node: stratoswarm nodes rm NODE
+#    Share a folder for new backups: stratoswarm down; SWARM_FOLDERS={folder}=$PWD/backups stratoswarm up -d
+#    Turn the copies on again: stratoswarm offsite on "$RESTIC_REPOSITORY" --folder {folder}
 #
 # For earlier copies, list them with restic snapshots, and put an id in place of "latest" in step 1.
 # Further folders are in {data} too: restic restore latest:{data}/NAME --host {cluster_id} --target NAME

@@ -15,7 +15,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     A volume that is ``lost`` is not on its node any more, or that node is no member. ``workload`` is unique
     in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
     The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
-    on with one on another node.
+    on with one on another node. With ``backup_removed``, the node with its last backup was removed.
     """
 
     name: str
@@ -33,6 +33,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     service: str = ""
     verified: bool = False
     leftover: bool = False
+    backup_removed: bool = False
 
 
 class VolumeList(View, frozen=True, kw_only=True):

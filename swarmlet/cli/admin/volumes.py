@@ -96,6 +96,8 @@ def _note(volume: VolumeView) -> str:
         return "leftover"
     if volume.app in {OFFSITE_APP, proxy_workload.APP}:
         return "-"
+    if volume.backup_removed:
+        return "backup on a removed node"
     return "verified" if volume.verified else "not verified" if volume.backed_up_ms else "no backup"
 
 

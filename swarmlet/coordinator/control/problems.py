@@ -130,7 +130,8 @@ def _with_data(context: Context, one: symptoms.Symptom) -> symptoms.Symptom:
     if not (apps := [app for app in found if app.application.name not in node_data.OWN_APPS]):
         return one
     states = [
-        f"{app.application.name} ({node_data.backup_state(node, app, context.now_ms())})" for app in apps
+        f"{app.application.name} ({node_data.backup_state(cluster, node, app, context.now_ms())})"
+        for app in apps
     ]
     who = "" if context.role is Role.ADMIN or context.actor == ACTOR else " an administrator runs"
     step = f"{one.next_step}; if {node.name} will not come back{who}:  stratoswarm nodes recover {node.name}"

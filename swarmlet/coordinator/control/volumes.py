@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
+from swarmlet.coordinator.state.backup_folders import backup_node_state
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
@@ -148,6 +149,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
     app, service = _names_in_application(cluster, kept.workload)
+    is_removed = backup_node_state(cluster, kept) in PAST
     return VolumeView(
         name=kept.name,
         workload=kept.workload,
@@ -162,7 +164,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         lost=kept.lost,
         app=app,
         service=service,
-        verified=bool(kept.verified),
+        verified=bool(kept.verified) and not is_removed,
+        backup_removed=is_removed,
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
 

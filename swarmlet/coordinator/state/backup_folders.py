@@ -7,8 +7,10 @@ from collections.abc import Collection
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.model.membership import NodeState
 from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import ends_by_itself
 
 
@@ -45,3 +47,11 @@ def limited_reader(cluster: ClusterState, folder: str) -> tuple[WorkloadRecord, 
             for person in (person for person in people if has_workload(person.scope, row.spec)):
                 return row, person.name
     return None
+
+
+def backup_node_state(cluster: ClusterState, volume: Kept) -> NodeState | None:
+    """Return the state of the node that has a volume's last backup in a folder, if one has."""
+    if not volume.verified or not volume.verified.node_uid:
+        return None
+    node = cluster.nodes.get(volume.verified.node_uid)
+    return NodeState.REVOKED if node is None else node.state

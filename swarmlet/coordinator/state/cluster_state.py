@@ -116,6 +116,8 @@ class ClusterState:
         self.health: dict[str, Health] = {}
         #: The ailments that nodes report (``model/node_conditions.py``).
         self.ailments: dict[str, tuple[str, ...]] = {}
+        #: When each folder, by its node's uid and its name, last got a backup from this coordinator.
+        self.backups_written_ms: dict[tuple[str, str], int] = {}
         #: Whether each replica that should listen does so; ``None`` until it was tried (``port_checks.py``).
         self.listening: dict[str, bool | None] = {}
         #: The closed ports of the replicas that have others open.

@@ -227,6 +227,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     )
     with commands_sealed(cluster, application):
         written = await write_into_folder(steps, sources, lender, archive, job)
+    cluster.backups_written_ms[lender.node_uid, request.folder] = steps.clock.wall_ms()
     with job.past_cancelling():
         verified = Verified(lender.node_uid, request.folder) if written.verified else None
         await mark_backed_up(steps, application, made_ms, verified)

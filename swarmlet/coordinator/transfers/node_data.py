@@ -6,12 +6,15 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from swarmlet.clock import spoken
+from swarmlet.coordinator.state.backup_folders import backup_node_state
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.coordinator.transfers.application_lookup import Application, application_of, node_of, owner_of
 from swarmlet.model import proxy_workload
+from swarmlet.model.membership import PAST
 from swarmlet.model.offsite import OFFSITE_APP, is_offsite
 from swarmlet.model.pins import is_pinned_to
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -81,7 +84,7 @@ def _volumes(cluster: ClusterState, application: Application, node: NodeRecord) 
                 yield from ((f"{tree}/{volume.name}", volume) for volume in own)
 
 
-def backup_state(node: NodeRecord, app: AppOnNode, now_ms: int) -> str:
+def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms: int) -> str:
     """Return the age of the last backup that has all volumes of an application on a node."""
     oldest = min(app.volumes.values(), key=lambda volume: volume.backed_up_ms)
     if not oldest.backed_up_ms:
@@ -89,6 +92,10 @@ def backup_state(node: NodeRecord, app: AppOnNode, now_ms: int) -> str:
     age = f"backup {spoken((now_ms - oldest.backed_up_ms) / 1000)} old"
     if not oldest.verified:
         return age
-    return (
-        f"{age}, but on {node.name} too" if oldest.verified.node_uid == node.node_uid else f"{age}, verified"
-    )
+    if oldest.verified.node_uid == node.node_uid:
+        return f"{age}, but on {node.name} too"
+    state = backup_node_state(cluster, oldest)
+    if state is None or state in HEARD_OF:
+        return f"{age}, verified"
+    how = "was removed" if state in PAST else f"is {state.in_words}"
+    return f"{age}, but on {cluster.called(oldest.verified.node_uid)}, which {how}"

@@ -124,6 +124,8 @@ def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_nod
     assert [node_of(world, name) for name in ("db", "web", "tick", "pad")] == [["mini"]] * 3 + [[]]
     assert good.exists()
     assert "git" not in world.ask("/v1/problems")["items"][0]["detail"]
+    assert "nothing was removed" in world.stratoswarm("rm", "git", "--volumes", "--yes").stderr
+    assert node_of(world, "db") == ["mini"]
     assert "SWL-565" in world.stratoswarm("nodes", "recover", "nas", "--yes").stderr
     old_file = world.stratoswarm("deploy", str(file))
     assert (old_file.returncode, "the data is on mini now" in old_file.stderr) == (2, True)
@@ -199,6 +201,24 @@ def test_apps_and_their_schedules_come_back_when_most_nodes_are_lost_at_once(
     world.stratoswarm_ok("nodes", "recover", "nas", "--yes")
     assert [node_of(world, name) for name in ("db", "pad")] == [["mini"]] * 2
     assert max(world.workload("nightly")["assignments"], key=lambda one: one["epoch"])["node"] == "mini"
+
+
+def test_a_backup_on_a_node_that_is_gone_does_not_count_as_verified(world: World) -> None:
+    world.start_coordinator()
+    (folder := world.directory / "shelf").mkdir()
+    agents = [world.device("nas", token=world.token())]
+    agents.append(
+        world.device("mini", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}")
+    )
+    for name in ("nas", "mini"):
+        world.wait_state(name, "ready")
+    deploy(world, "git", db=service("nas"))
+    back_up(world, "git")
+    agents[1].kill()
+    world.stratoswarm_ok("nodes", "rm", "mini", "--leave-volumes")
+    assert "backup on a removed node" in world.stratoswarm_ok("volume", "ls")
+    lose(world, agents[0])
+    assert "but on mini, which was removed" in world.stratoswarm("problems").stdout
 
 
 def test_an_empty_replacement_does_not_push_the_good_backup_out(

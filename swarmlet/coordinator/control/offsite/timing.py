@@ -57,12 +57,11 @@ def _last_backup_ms(cluster: ClusterState, row: WorkloadRecord) -> int:
     """Return the time of the last backup that went into the copied folder, or may have."""
     folder = (row.spec.folders or ())[0].name
     places = {(uid, folder) for uid, node in cluster.nodes.items() if is_pinned_to(row.spec, node)}
-    return max(
-        (
-            volume.backed_up_ms
-            for node in cluster.nodes.values()
-            for volume in volumes_of(node)
-            if not volume.verified or (volume.verified.node_uid, volume.verified.folder) in places
-        ),
-        default=0,
+    marked = (
+        volume.backed_up_ms
+        for node in cluster.nodes.values()
+        for volume in volumes_of(node)
+        if not volume.verified or (volume.verified.node_uid, volume.verified.folder) in places
     )
+    # The marks outlive a coordinator, but not their volumes, which may be removed after a last backup.
+    return max((*marked, *(cluster.backups_written_ms.get(place, 0) for place in places)), default=0)

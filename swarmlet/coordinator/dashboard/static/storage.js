@@ -57,7 +57,7 @@ function Owner({ name, list, silent, again }) {
         ${cell("Device", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
-        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : ""}` : html`<span class="warn">never</span>`)}
+        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed device" : ""}` : html`<span class="warn">never</span>`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 

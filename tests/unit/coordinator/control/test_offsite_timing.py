@@ -47,3 +47,7 @@ def test_a_copy_follows_a_backup_a_failure_or_a_day(minutes, exit_code, backup, 
     volumes = (Kept("db", 0, "data", 1, 0, ASKED_MS + 5000, verified=backup),) if backup else ()
     found.nodes["uid-n"] = node(profile=replace(profile("n"), volumes=volumes))
     assert is_due(found, row, ASKED_MS + int(minutes * MINUTE_MS)) is due
+    if backup is HERE:  # also once the volume was removed
+        found.nodes["uid-n"] = node()
+        found.backups_written_ms["uid-n", "backups"] = ASKED_MS + 5000
+        assert is_due(found, row, ASKED_MS + int(minutes * MINUTE_MS)) is due
