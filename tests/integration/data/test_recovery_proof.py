@@ -183,7 +183,7 @@ def test_copies_over_sftp_get_past_a_power_cut_and_an_absent_server_is_one_notif
         eventually(lambda: not home.ask("/v1/problems")["items"], "the end of the problem", 120)
 
     eventually(
-        lambda: not received or "Resolved" in received[-1].title, "the end of the last notification", 400
+        lambda: not received or "Resolved" in received[-1].text, "the end of the last notification", 400
     )
     told = len(received)
     for _ in range(3):
@@ -191,4 +191,4 @@ def test_copies_over_sftp_get_past_a_power_cut_and_an_absent_server_is_one_notif
         time.sleep(10)
     eventually(lambda: received[told:], "the notification", 400)
     print(estate.offsite().stderr, home.stratoswarm_ok("problems"))
-    assert ["offsite" in message.title for message in received[told:]] == [True]
+    assert ["offsite" in message.text for message in received[told:]] == [True]
