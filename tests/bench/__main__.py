@@ -55,6 +55,8 @@ _TWICE = frozenset({"commands", "interpreter", "submit", "tasks", "idle"})
 _BY_PIP = frozenset({"functions", "swarm_cluster"})
 #: Seconds after which a measurement counts as broken: about twice what the longest one takes.
 _LIMIT_S = 600.0
+#: Backups copy 10 GB three times, which takes about 25 minutes on two cores.
+_LONGER_S = {"backups": 3000.0}
 _DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 
@@ -104,7 +106,7 @@ def _installed(directory: Path) -> tuple[Programs, Programs]:
 def _measure(name: str, plan: Plan, found: list[Figure]) -> None:
     """Add the figures of a measurement to ``found``, each as soon as it is known."""
     plan.directory.mkdir(exist_ok=True)
-    with limited(_LIMIT_S):
+    with limited(_LONGER_S.get(name, _LIMIT_S)):
         for figure in importlib.import_module(f"tests.bench.{name}").figures(plan):
             verdict = {None: "", True: ", met", False: ", MISSED"}[figure.met]
             bar = f" (bar {figure.bar}{verdict})" if figure.bar else ""

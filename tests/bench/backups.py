@@ -62,7 +62,7 @@ def _fill(volume: Path, size: int) -> None:
 
 def _back_up(world: World) -> None:
     time.sleep(1)  # a backup is named after its second
-    world.stratoswarm_ok("volume", "backup", "db", "--folder", "backups", "--keep", "1", timeout_s=600)
+    world.stratoswarm_ok("volume", "backup", "db", "--folder", "backups", "--keep", "1", timeout_s=1800)
 
 
 def _traffic(world: World, agent: Running) -> int:
@@ -118,7 +118,7 @@ def _timed(work: Callable[[], object]) -> float:
 
 def _restore_once(world: World) -> None:
     world.stratoswarm_ok(
-        "volume", "restore", "db", "--folder", "backups", "--replace", "--detach", timeout_s=600
+        "volume", "restore", "db", "--folder", "backups", "--replace", "--detach", timeout_s=1800
     )
 
 
