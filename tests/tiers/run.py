@@ -42,17 +42,13 @@ _NO_TESTS = 5
 
 
 class Batch(NamedTuple):
-    """One run of pytest: its paths, its options, its workers, and the command that it runs in.
-
-    Batches run one after the other, except those that are ``beside``, which start at once.
-    """
+    """One run of pytest: its paths, its options, its workers, and the command that it runs in."""
 
     name: str
     paths: Sequence[str]
     options: Sequence[str]
     workers: int
     around: Sequence[str] = ()
-    beside: bool = False
 
 
 class Outcome(NamedTuple):
@@ -114,7 +110,7 @@ def batches(paths: Sequence[str], tiers: Sequence[str]) -> list[Batch]:
             few,
             old,
         ),
-        Batch("without containers", paths, [*options, "-m", "not engine"], many - 1, beside=bool(files)),
+        Batch("without containers", paths, [*options, "-m", "not engine"], many),
     ]
     return [batch for batch in planned if batch.paths]
 
@@ -126,30 +122,22 @@ def _output(*words: str) -> list[str]:
     return done.stdout.splitlines()
 
 
-def _run_quietly(batch: Batch) -> tuple[Outcome, str]:
-    """Run a batch once, and return its output instead of printing it."""
-    with tempfile.TemporaryFile("a+") as output:
-        outcome = run(batch, output)
-        output.seek(0)
-        return outcome, output.read()
-
-
-def _first_tries(planned: Sequence[Batch]) -> list[tuple[Batch, Outcome]]:
-    """Run batches; the output of those that run beside the others comes last."""
-    with ThreadPoolExecutor() as threads:
-        others = [(batch, threads.submit(_run_quietly, batch)) for batch in planned if batch.beside]
-        outcomes = [(batch, run(batch)) for batch in planned if not batch.beside]
-        for batch, other in others:
-            outcome, output = other.result()
-            print(output, end="", flush=True)
-            outcomes.append((batch, outcome))
+def _first_tries(planned: Sequence[Batch], beside: Batch | None) -> list[tuple[Batch, Outcome]]:
+    """Run batches one after the other, and one ``beside`` them, whose output comes last."""
+    with ThreadPoolExecutor(1) as thread, tempfile.TemporaryFile("a+") as output:
+        other = beside and thread.submit(run, beside, output)
+        outcomes = [(batch, run(batch)) for batch in planned]
+        if beside and other:
+            outcomes.append((beside, other.result()))
+            output.seek(0)
+            print(output.read(), end="", flush=True)
     return outcomes
 
 
-def run_with_second_tries(planned: Sequence[Batch]) -> Outcome:
+def run_with_second_tries(planned: Sequence[Batch], beside: Batch | None = None) -> Outcome:
     """Run batches, then alone what failed in each; print what needed that, and what failed twice."""
     once, twice, is_complete = {}, {}, True
-    for batch, first in _first_tries(planned):
+    for batch, first in _first_tries(planned, beside):
         alone = batch._replace(name=f"{batch.name}, second try", paths=[*first.failed], workers=0)
         second = run(alone) if first.failed else first
         once, twice = once | first.failed, twice | second.failed
@@ -194,8 +182,8 @@ def everything(only: Sequence[str]) -> Outcome:
     planned = batches(paths, [QUICK, CORE, *areas])
     # Unit tests only compute, so they use the time in which tests of containers wait for their engines.
     options = [f"--tier={QUICK}", "-p", "no:cacheprovider"]
-    units = Batch("the unit tests", QUICK_PATHS, options, 0, ("nice", "-n", "5"), beside=True)
-    outcome = run_with_second_tries(planned if only else [*planned, units])
+    units = Batch("the unit tests", QUICK_PATHS, options, 0, ("nice", "-n", "5"))
+    outcome = run_with_second_tries(planned, None if only else units)
     if outcome.is_complete and has_own_engines():  # otherwise many were skipped
         broken = {area_of(test.partition("::")[0]) for test in outcome.failed}
         changes.record({area: digests[area] for area in areas if area not in broken})
