@@ -54,7 +54,8 @@ services:
     volumes: ["./menu.txt:/etc/menu.txt:ro", "./notes:/notes"]
 """)
     deploy = ("deploy", str(tmp_path / "compose.yaml"), "--detach")
-    assert not home.stratoswarm(*deploy).stderr
+    (hint,) = home.stratoswarm(*deploy).stderr.splitlines()
+    assert "no scheduled backup" in hint
     says(home, "kitchen", "read soup\nread: No such file or directory\nwrite: done\n")
     (volume,) = json.loads(home.stratoswarm_ok("volume", "ls", "-o", "json"))["items"]
     assert "notes" in home.stratoswarm_ok("volume", "ls", "--app", volume["app"])
@@ -86,7 +87,8 @@ services:
     volumes: ["./soups:/menu:ro"]
 """)
     deploy = ("deploy", str(tmp_path / "compose.yaml"), "--detach")
-    assert not home.stratoswarm(*deploy).stderr
+    (hint,) = home.stratoswarm(*deploy).stderr.splitlines()
+    assert "no scheduled backup" in hint
     says(home, "cook", "read leek\nwrite: done\nwrite: done\n")
     says(home, "guest", "write: Read-only file system\n")
     home.stratoswarm_ok("restart", "guest")  # it may have looked before the cook wrote

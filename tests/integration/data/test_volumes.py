@@ -105,7 +105,7 @@ def test_a_service_keeps_what_its_image_declares_as_a_volume(world: World, tmp_p
         assert (kept["workload"], kept["name"]) == ("db", "var-lib-books")
         app = world.workload("db")["spec"]["app"]
         (row,) = (line.split() for line in world.stratoswarm_ok("volume", "ls").splitlines()[1:])
-        assert row[-3:] == ["now", "never", app]
+        assert row[-5:] == ["now", "never", app, "no", "backup"]
         assert "SWL-591" in world.stratoswarm("volume", "rm", "other/db/var-lib-books", "--yes").stderr
         remove = ("volume", "rm", f"{app}/db/var-lib-books", "--node", kept["node"], "--yes")
         assert "SWL-592" in world.stratoswarm(*remove).stderr
