@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from swarmlet.client import applications, wait
@@ -17,7 +17,10 @@ from swarmlet.model.volume_list import VolumeView
 
 def volumes_of(api: Api, name: str) -> list[VolumeView]:
     """Return the volumes of an application, or of the workload of this name that has none."""
-    items = api.volumes.list().items
+    return _owned_by(name, api.volumes.list().items)
+
+
+def _owned_by(name: str, items: Sequence[VolumeView]) -> list[VolumeView]:
     of_app = [one for one in items if one.app and one.app in {name, to_node_name(name)}]
     return of_app or [one for one in items if not one.app and one.workload == name]
 
@@ -54,8 +57,9 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
 
 def _refuse_absent_nodes(api: Api, name: str) -> None:
     """Refuse to remove only some copies: an old one that stayed would become the application's data."""
-    silent = api.volumes.list().silent
-    if away := next((one for one in volumes_of(api, name) if one.node in silent and not one.lost), None):
+    listed = api.volumes.list()
+    own = _owned_by(name, listed.items)
+    if away := next((one for one in own if one.node in listed.silent and not one.lost), None):
         raise usage_error(
             f"{away.node} has a volume of {name} and does not answer, so nothing was removed",
             f"start {away.node}; if it is lost, first run  stratoswarm nodes rm {away.node}",

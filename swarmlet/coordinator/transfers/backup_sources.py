@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.backups import PATIENCE_S
 from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.local_end import LocalEnd
+from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -71,7 +71,7 @@ class BackupSource(NamedTuple):
             next(pieces, None)
 
         if not content.progress_of(digest)[1]:
-            await node_copy.copy(sender, _local(partial(receive_bytes, store)), steps.clock, PATIENCE_S)
+            await node_copy.copy(sender, local_end(partial(receive_bytes, store)), steps.clock, PATIENCE_S)
 
 
 def unless_down(steps: Steps, node: NodeRecord, target: AnyTarget) -> Open:
@@ -106,7 +106,7 @@ async def in_folder(
 
     job.report(_CHECKS)
     async with steps.watching(lender.node_uid, wanted.name, job.progress):
-        receiver = _local(partial(receive_bytes, take))
+        receiver = local_end(partial(receive_bytes, take))
         await node_copy.copy(sender(wanted.name, SummaryPart()), receiver, steps.clock, PATIENCE_S)
     summary = _decoded(b"".join(received), lender)
     yield BackupSource(summary, partial(sender, summary.file))
@@ -132,7 +132,7 @@ async def in_file(file: IO[bytes], name: str, job: Job) -> BackupSource:
         with reading(name):
             backup = check_archive(file, name, progress)
             return BackupSource(
-                summary_of(backup, name), lambda part: _local(partial(send_part, backup, name, part))
+                summary_of(backup, name), lambda part: local_end(partial(send_part, backup, name, part))
             )
 
     loop = asyncio.get_running_loop()
@@ -161,7 +161,7 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
             await asyncio.to_thread(scratch.mkdir, 0o700, exist_ok=True)
             file = stack.enter_context(tempfile.TemporaryFile(dir=scratch))
             job.report("reads the backup")
-            await node_copy.copy(sender, _local(take), steps.clock, PATIENCE_S)
+            await node_copy.copy(sender, local_end(take), steps.clock, PATIENCE_S)
             name = await in_thread(partial(write, file))
         except OSError as failure:
             raise unwritable(path, failure) from failure
@@ -175,7 +175,3 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
         finally:
             await asyncio.shield(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))
         yield await in_file(file, name, job)
-
-
-def _local(work: Callable[[Channel], None]) -> Open:
-    return lambda: contextlib.nullcontext(LocalEnd(work))

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 from collections.abc import Callable
 from functools import partial
 
+from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.threads import in_thread
 
@@ -26,3 +28,8 @@ class LocalEnd:
     def _run(self, channel: Channel) -> None:
         with channel.reporting():
             self._work(channel)
+
+
+def local_end(work: Callable[[Channel], None]) -> Open:
+    """Return a function that opens an end which does ``work``, anew for each try."""
+    return lambda: contextlib.nullcontext(LocalEnd(work))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import os
 from collections.abc import Iterator
@@ -18,7 +17,7 @@ from swarmlet.coordinator.control.workloads.scaling import trigger
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.backups import write_into_folder
 from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.local_end import LocalEnd
+from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget
 from swarmlet.model.backup_layout import CLUSTER, CLUSTER_FILE, CLUSTER_TREE, COORDINATOR
@@ -95,7 +94,7 @@ async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) ->
 
     job.report("writes the backup")
     with await in_thread(write) as file:
-        sources = {COORDINATOR: lambda: contextlib.nullcontext(LocalEnd(partial(_send, file, made_ms)))}
+        sources = {COORDINATOR: local_end(partial(_send, file, made_ms))}
         archive = ArchiveTarget(CLUSTER, folder, (COORDINATOR,), made_ms, _KEEP)
         written = await write_into_folder(services.transfers.steps, sources, node, archive, job)
     job.report(f"wrote {written.path} on {node.name}")

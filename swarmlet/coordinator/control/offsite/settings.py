@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle, deploy
-from swarmlet.coordinator.control.offsite.timing import copier_of, is_running, last_run
+from swarmlet.coordinator.control.offsite.timing import copier_of, copying_node, is_running, last_run
 from swarmlet.coordinator.control.workloads import submissions
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.lost_volumes import loss_of
@@ -31,7 +31,6 @@ from swarmlet.model.offsite import (
     without_password,
 )
 from swarmlet.model.offsite_workload import NO_REPOSITORY, PASSPHRASE, WRONG_PASSWORD
-from swarmlet.model.pins import is_pinned_to
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import WorkloadView
 
@@ -51,7 +50,7 @@ async def status(context: Context) -> OffsiteView:
         last_run(cluster, row),
         last_run(cluster, row, good=True),
     )
-    node = next((node for node in cluster.nodes.values() if is_pinned_to(spec, node)), None)
+    node = copying_node(cluster, row)
     failure = (_MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
     if node is None or node.state is not NodeState.READY:
         failure = f"{node.name} is {node.state.in_words}" if node else "its node was removed"
@@ -99,7 +98,7 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
     cluster = context.services.cluster
     if (row := copier_of(cluster)) is None:
         raise invalid_request("off-site copies are off", "stratoswarm offsite on URL")
-    if not any(is_pinned_to(row.spec, one) and one.state in HEARD_OF for one in cluster.nodes.values()):
+    if (node := copying_node(cluster, row)) is None or node.state not in HEARD_OF:
         raise invalid_request(
             "the node that makes the off-site copies is away",
             "start it; if it is lost, share the folder on another node and run  stratoswarm offsite on URL",

@@ -10,7 +10,7 @@ from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.offsite_workload import NAME
 from swarmlet.model.pins import is_pinned_to
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 
@@ -24,6 +24,11 @@ def copier_of(cluster: ClusterState) -> WorkloadRecord | None:
     """Return the workload that makes the copies, if they are on."""
     rows = map(cluster.workloads.__getitem__, cluster.names.of(OFFSITE_APP, NAME))
     return next((row for row in rows if not row.stopping and row.spec.schedule and row.spec.folders), None)
+
+
+def copying_node(cluster: ClusterState, row: WorkloadRecord) -> NodeRecord | None:
+    """Return the node that makes the copies, unless the cluster has forgotten it."""
+    return next((node for node in cluster.nodes.values() if is_pinned_to(row.spec, node)), None)
 
 
 def is_running(cluster: ClusterState, row: WorkloadRecord) -> bool:
@@ -56,7 +61,7 @@ def is_due(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> bool:
 def _last_backup_ms(cluster: ClusterState, row: WorkloadRecord) -> int:
     """Return the time of the last backup that went into the copied folder, or may have."""
     folder = (row.spec.folders or ())[0].name
-    places = {(uid, folder) for uid, node in cluster.nodes.items() if is_pinned_to(row.spec, node)}
+    places = {(lender.node_uid, folder)} if (lender := copying_node(cluster, row)) else set()
     marked = (
         volume.backed_up_ms
         for node in cluster.nodes.values()
