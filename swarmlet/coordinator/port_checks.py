@@ -58,7 +58,7 @@ class _Ports:
 
 
 class PortChecks:
-    """Keeps ``cluster.listening`` and ``cluster.closed_ports`` up to date.
+    """Keeps ``listening``, ``closed_ports`` and ``closed_ms`` of the cluster state up to date.
 
     Args:
         cluster: The cluster state.
@@ -87,8 +87,9 @@ class PortChecks:
         self._unsteady: set[str] = set()
         self._turns = asyncio.Semaphore(_AT_ONCE)
         self._follow(cluster.assignments)
+        cluster.closed_ms = dict.fromkeys(self._ports, 0)
 
-    async def run(self, store: Store) -> None:
+    async def run(self, store: Store, now_ms: Callable[[], int]) -> None:
         """Try the replicas that are due, until cancelled."""
         # A port that was reported before this start stays a problem without another visitor.
         told = (await store.read(receivers.notices)).values()
@@ -98,7 +99,7 @@ class PortChecks:
                 known.visited.update(served_ports(self._spec_of(record)))
         async with asyncio.TaskGroup() as tasks:
             while True:
-                tasks.create_task(self._until_listening(await self._due.get()))
+                tasks.create_task(self._until_listening(await self._due.get(), now_ms))
 
     def changed(self, _command: AnyCommand, result: Result) -> None:
         """Follow the replicas that a command has changed, or whose workloads it has."""
@@ -158,6 +159,7 @@ class PortChecks:
                     del self._ports[key]
                     cluster.listening.pop(key, None)
                     cluster.closed_ports.pop(key, None)
+                    cluster.closed_ms.pop(key, None)
             elif self._is_server(record):
                 wanted, known = _tried_ports(self._spec_of(record)), self._ports.get(key)
                 if known is None or known.wanted != wanted:  # ports change without a restart
@@ -181,7 +183,7 @@ class PortChecks:
     def _spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
         return self._cluster.version(record.workload_id, record.version).spec
 
-    async def _until_listening(self, key: str) -> None:
+    async def _until_listening(self, key: str, now_ms: Callable[[], int]) -> None:
         cluster, clock = self._cluster, asyncio.get_running_loop().time
         began, is_confirmed = clock(), False
         closed_at = began
@@ -190,7 +192,7 @@ class PortChecks:
                 break
             closed = await self._closed(record, known)
             if closed is not None and self._ports.get(key) is known:
-                self._note(record, known, closed)
+                self._note(record, known, closed, now_ms())
             is_settled = closed is not None and cluster.listening.get(key) and not self._lacks(key)
             if is_settled and not is_confirmed and self._is_judged(record):
                 await asyncio.sleep(_AGAIN_AT * self._spec_of(record).update.healthy_for_s)
@@ -220,7 +222,7 @@ class PortChecks:
     def _lacks(self, key: str) -> bool:
         return key in self._cluster.closed_ports and bool(self._cluster.closed_ports[key].missed)
 
-    def _note(self, record: AssignmentRecord, known: _Ports, closed: set[int | None]) -> None:
+    def _note(self, record: AssignmentRecord, known: _Ports, closed: set[int | None], now_ms: int) -> None:
         """Publish the result of a try."""
         cluster, key = self._cluster, record.assignment_id
         needed = self._before.get(record.workload_id, set()) if self._is_judged(record) else set()
@@ -230,6 +232,10 @@ class PortChecks:
             cluster.closed_ports[key] = ClosedPorts(tuple(sorted(numbers)), tuple(sorted(missed)))
         else:
             cluster.closed_ports.pop(key, None)
+        if listens and not self._lacks(key):
+            cluster.closed_ms.pop(key, None)
+        else:
+            cluster.closed_ms.setdefault(key, now_ms)
         has_begun = listens and not cluster.listening.get(key)
         if cluster.listening.get(key) and not listens:
             self._unsteady.add(record.workload_id)

@@ -356,7 +356,11 @@ class Coordinator:
         yield from (self._planning.run(), self._planning.send_back())
         yield self._leaf.keep(self._use_tls, self._use_authority)
         yield from (self._housekeeping.run(), self._hub.run(), self._sweep.run(), self._collecting.run())
-        yield from (self._recording.run(), self._port_checks.run(self._store), lost_volumes.run())
+        yield from (
+            self._recording.run(),
+            self._port_checks.run(self._store, clock.wall_ms),
+            lost_volumes.run(),
+        )
         yield ExpiredCertificates(members.connections_by_node, cluster, clock).run()
         yield clock.watch(self._on_jump)
         if self._config.announce:

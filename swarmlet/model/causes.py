@@ -50,6 +50,7 @@ class Cause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         retry_s: Seconds until the next try, 0 during it; ``None`` if none follows.
         output: The part of the reason that a program printed. It never goes into notifications.
         is_warning: Whether the reason of a running replica warns of a risk to its data.
+        since_ms: When the coordinator learned that a running replica has it, in Unix milliseconds; else 0.
     """
 
     kind: str = ""
@@ -59,6 +60,7 @@ class Cause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     retry_s: int | None = None
     output: str = ""
     is_warning: bool = False
+    since_ms: int = 0
 
     @property
     def other(self) -> str:

@@ -27,6 +27,7 @@ class Exits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         reason: The reason of the last one.
         cause: Its cause.
         exit_code: Its exit code.
+        began_ms: The time of the first one.
     """
 
     count: int
@@ -35,6 +36,7 @@ class Exits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     reason: str = ""
     cause: Cause = NO_CAUSE
     exit_code: int | None = None
+    began_ms: int = 0
 
     @property
     def _proof_ms(self) -> int:
@@ -55,5 +57,5 @@ class Exits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             return later
         usual_ms = self.ran_ms * 3 // 4 if self.count > 1 else 0  # the run before the first exit says nothing
         return msgspec.structs.replace(
-            later, count=self.count + later.count, ran_ms=max(later.ran_ms, usual_ms)
+            later, count=self.count + later.count, ran_ms=max(later.ran_ms, usual_ms), began_ms=self.began_ms
         )

@@ -122,6 +122,8 @@ class ClusterState:
         self.listening: dict[str, bool | None] = {}
         #: The closed ports of the replicas that have others open.
         self.closed_ports: dict[str, ClosedPorts] = {}
+        #: Since when each replica lacks a port; 0 if it may have lacked it before this coordinator started.
+        self.closed_ms: dict[str, int] = {}
         self._devices: dict[str, tuple[Lent, ...]] = {}
         #: The features of the agent of each node that sent a hello since the start (``model/features.py``).
         #: Only such a node is ready, so every placement has the features.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -74,7 +73,11 @@ def with_condition(
         return status
     record = max(silent, key=lambda one: _waited_ms(one, now_ms))
     numbers = closed[record.assignment_id].missed or served_ports(row.spec) or [row.spec.port]
-    return _with_silent(status, row.spec, record, [*filter(None, numbers)], _waited_ms(record, now_ms))
+    cause = Cause(CauseKind.NOT_LISTENING, since_ms=cluster.closed_ms.get(record.assignment_id, 0))
+    unnamed = "its port" if row.spec.kind.has_own_network else "$SWARM_PORT"
+    named = few([str(number) for number in numbers if number], 3)
+    reason = f"replica {record.replica} does not listen on {f'port {named}' if named else unnamed}"
+    return _with_silent(status, Why(reason, cause), _waited_ms(record, now_ms))
 
 
 def _of_schedule(
@@ -136,18 +139,11 @@ def _waited_ms(record: AssignmentRecord, now_ms: int) -> int:
     return now_ms - (record.created_ms if has_exited else record.state_since_ms)
 
 
-def _with_silent(
-    status: WorkloadStatus,
-    spec: WorkloadSpec,
-    record: AssignmentRecord,
-    numbers: Sequence[int],
-    waited_ms: int,
-) -> WorkloadStatus:
+def _with_silent(status: WorkloadStatus, why: Why, waited_ms: int) -> WorkloadStatus:
     """Return the status of a workload with a replica that does not listen on some ports."""
     if waited_ms < _MENTION_MS:
         return status
-    is_late, unnamed = waited_ms >= LISTEN_MS, "its port" if spec.kind.has_own_network else "$SWARM_PORT"
-    ports = f"port {few([*map(str, numbers)], 3)}" if numbers else unnamed
-    reason = f"replica {record.replica} does not listen on {ports}{'' if is_late else ' yet'}"
-    status = status.because("; ".join(filter(None, (reason, status.reason))), Cause(CauseKind.NOT_LISTENING))
+    is_late = waited_ms >= LISTEN_MS
+    reason = why.reason if is_late else f"{why.reason} yet"
+    status = status.because("; ".join(filter(None, (reason, status.reason))), why.cause)
     return status._replace(condition=Condition.UNREACHABLE) if is_late and status.listens is False else status

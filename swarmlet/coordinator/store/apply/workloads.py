@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 
+from msgspec import UnsetType
 from msgspec.structs import replace
 
 from swarmlet.coordinator.store import queries, rows
@@ -26,7 +27,7 @@ from swarmlet.coordinator.store.work_commands import (
     SubmitWorkload,
 )
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.model.causes import CRASHES, cause_of, without_retry
+from swarmlet.model.causes import CRASHES, Cause, cause_of, without_retry
 from swarmlet.model.exits import Exits
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord
@@ -284,6 +285,7 @@ def _record_observation(
     # An agent that finds a container again does not know since when it runs.
     runs_on = not has_restarted and assignment.state is observation.state is AssignmentState.RUNNING
     exits = exits_after(assignment, observation, at_ms) if has_restarted else assignment.exits
+    cause = _dated(assignment, observation.cause, at_ms) if runs_on else observation.cause
     db.execute(
         """
         UPDATE assignment SET state = ?, ended = ?, sequence = ?, state_since_ms = ?, reason = ?,
@@ -302,11 +304,19 @@ def _record_observation(
             rows.text(last_runs((*assignment.runs, *observation.runs)))
             if assignment.runs or observation.runs
             else None,
-            rows.text(observation.cause) if observation.cause else None,
+            rows.text(cause) if cause else None,
             rows.text(exits) if exits else None,
             observation.assignment_id,
         ),
     )
+
+
+def _dated(running: AssignmentRecord, cause: Cause | UnsetType, at_ms: int) -> Cause | UnsetType:
+    """Return the cause of a replica that keeps running, with the time at which it began."""
+    if not cause or not cause.kind:
+        return cause
+    before = cause_of(running)
+    return replace(cause, since_ms=before.since_ms if before.kind == cause.kind else at_ms)
 
 
 def exits_after(record: AssignmentRecord, observation: Observation, at_ms: int) -> Exits | None:
@@ -322,5 +332,5 @@ def exits_after(record: AssignmentRecord, observation: Observation, at_ms: int) 
     else:
         ran_ms = 0
     reason = without_retry(observation) if cause.kind in CRASHES else ""
-    exits = Exits(count, at_ms, max(0, ran_ms) // count, reason, cause, observation.exit_code)
+    exits = Exits(count, at_ms, max(0, ran_ms) // count, reason, cause, observation.exit_code, began_ms=at_ms)
     return before.followed_by(exits) if before else exits

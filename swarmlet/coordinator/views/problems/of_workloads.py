@@ -101,18 +101,29 @@ def of_workload(
     is_partly_closed = any(record.assignment_id in cluster.closed_ports for record in present)
     if is_partly_closed and trouble.cause.kind == CauseKind.NOT_LISTENING:
         key = ClosedPorts.key_of(row.workload_id)
-    has_restarted = any(record.restarts for record in present)  # each try has another time
     yield Symptom(
         key,
         trouble.kind,
         trouble.group or key,
         trouble.detail,
         f"{trouble.command} {workload.name}",
-        None if has_restarted and status.state is not WorkloadState.FAILED else status.since_ms,
+        _onset_ms(trouble.cause, status, present, now_ms),
         workload=workload,
         summary=trouble.summary.format(workload.name),
         cause=trouble.cause,
     )
+
+
+def _onset_ms(
+    cause: Cause, status: WorkloadStatus, present: Sequence[AssignmentRecord], now_ms: int
+) -> int | None:
+    """Return when a trouble began, if that is known. The age of a replica that runs does not say it."""
+    if status.state is WorkloadState.FAILED:
+        return status.since_ms
+    if began := [one.exits.began_ms for one in present if one.exits and one.exits.is_recent(now_ms)]:
+        return min(began) or None
+    is_unknown = status.state is WorkloadState.RUNNING or any(one.restarts for one in present)
+    return cause.since_ms or (None if is_unknown else status.since_ms)
 
 
 def is_starting(status: WorkloadStatus, now_ms: int) -> bool:

@@ -57,6 +57,16 @@ async def observe(client: Client, key: str, state: State, **given) -> None:
     await parts.apply(ReportObserved, at_ms=now_ms, node_uid=record.node_uid, observations=(seen,))
 
 
+def checks_of(client: Client) -> tuple[PortChecks, asyncio.Task]:
+    checks = PortChecks(client.parts.cluster, client.services.network, None, lambda _: False, lambda _: None)
+    return checks, asyncio.create_task(checks.run(client.parts.store, client.parts.clock.wall_ms))
+
+
+async def minutes_so_far(client: Client) -> int | None:
+    (problem,) = await listed(client)
+    return problem["since_ms"] and (client.parts.clock.wall_ms() - problem["since_ms"]) // 60_000
+
+
 async def shown(client: Client) -> tuple[list[str], list[str]]:
     rows = (await client.ask("GET", "/v1/workloads?view=brief"))[1]["items"]
     return [row["condition"] or row["state"] for row in rows], await summaries(client)
@@ -79,6 +89,7 @@ async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, 
         (problem,) = await listed(client)
         assert problem["detail"] == "replica 0 exited 5 times, last 0 s ago: exit code 1"
         assert problem["cause"] == {"kind": "exited"}
+        assert await minutes_so_far(client) == 4 * period_s // 60
         later(3 * period_s + 35)
         assert await shown(client) == (["running"], [])
 
@@ -118,15 +129,19 @@ async def test_a_replica_that_a_new_agent_finds_again_keeps_its_age(tmp_path, la
         assert (await client.ask("GET", "/v1/workloads/web"))[1]["since_ms"] == since_ms
 
 
-async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path) -> None:
+async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path, later) -> None:
     reason, cause = with_output("health check failed 3 times: psql ended with exit code 2", "no response")
     async with cluster(tmp_path) as client:
         (key,) = await started(
             client, {**SERVICE, "name": "db", "health": {"command": ["psql"], "restart": False}}
         )
         assert await shown(client) == (["starting"], [])
-        await observe(client, key, State.RUNNING, reason=reason, cause=cause)
-        assert await shown(client) == (["unhealthy"], ["db is unhealthy"])
+        later(3600)
+        for minutes in (0, 2):
+            await observe(client, key, State.RUNNING, reason=reason, cause=cause)
+            assert await shown(client) == (["unhealthy"], ["db is unhealthy"])
+            assert await minutes_so_far(client) == minutes
+            later(120)
         assert (await listed(client))[0]["kind"] == "work-down"
         await observe(client, key, State.RUNNING, healthy_ms=1)
         assert await shown(client) == (["running"], [])
@@ -321,33 +336,33 @@ async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_
         for workload_id in (web, db):
             await observe(client, key := (await replicas(client, workload_id))[0], State.RUNNING)
         network.put_report(client.uids[0], NetworkReport(db))
-        checks = asyncio.create_task(
-            PortChecks(state, network, None, lambda _: False, lambda _: None).run(client.parts.store)
-        )
+        _, checks = checks_of(client)
         await client.parts.until(lambda: state.listening.get(key) is False)
         later(25)
         assert await summaries(client) == ["db cannot be reached"]
+        assert await minutes_so_far(client) is None  # it was running before the checks began
         network.put_report(client.uids[0], NetworkReport(db, ready={key: (5432,)}))
         await client.parts.until(lambda: state.listening[key])
         assert await summaries(client) == []
         checks.cancel()
 
 
-async def test_a_port_that_has_closed_once_is_watched_without_visitors(tmp_path, monkeypatch) -> None:
+async def test_a_port_that_has_closed_once_is_watched_without_visitors(tmp_path, monkeypatch, later) -> None:
     monkeypatch.setattr("swarmlet.coordinator.port_checks._LONGEST_S", 0.01)
     async with cluster(tmp_path) as client:
         state, network = client.parts.cluster, client.services.network
         db, web = await deploy(client, {**SERVICE, "name": "db", "port": 5432}, {**SERVICE, "name": "web"})
         for workload_id in (web, db):
             await observe(client, key := (await replicas(client, workload_id))[0], State.RUNNING)
-        checks = PortChecks(state, network, None, lambda _: False, lambda _: None)
-        running = asyncio.create_task(checks.run(client.parts.store))
+        checks, running = checks_of(client)
         for turn_number, is_open in enumerate((True, False, True, False)):
             network.put_report(client.uids[0], NetworkReport(db, ready={key: (5432,)} if is_open else {}))
             if turn_number == 1:
                 await asyncio.sleep(0.05)
                 checks.refused(key, 5432)
             await client.parts.until(lambda is_open=is_open: state.listening.get(key) is is_open)
+            later(600)
+        assert await minutes_so_far(client) == 10
         running.cancel()
 
 
