@@ -7,7 +7,6 @@ all bytes before. An archive gets its name only after it was read back from the 
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import shlex
 import time
@@ -20,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.digest import sha256
 from swarmlet.system import portable
 from swarmlet.system.private_files import sync
 from swarmlet.transfer.holes import data_size
@@ -83,7 +83,7 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
         Listed(tree.name, tree.in_engine, tree.held, sum(map(data_size, entries)))
         for tree, entries in trees_of(staged.listing(sources))
     )
-    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), hashlib.sha256()
+    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), sha256()
     try:
         with staged.create(_UNFINISHED) as file:
             for data in _members(manifest, staged.listing(sources), staged.contents(sources)):
@@ -238,7 +238,7 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
 
 
 def _sha256(file: IO[bytes], size: int, on_progress: Callable[[int, int], None]) -> str:
-    checksum = hashlib.sha256()
+    checksum = sha256()
     for offset in range(0, size, CHUNK):
         checksum.update(portable.read_at(file.fileno(), min(CHUNK, size - offset), offset))
         on_progress(offset, size)

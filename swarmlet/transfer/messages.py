@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import bisect
 import enum
-import hashlib
 import struct
 from collections.abc import Iterator
 from typing import Final
 
 import msgspec
+
+from swarmlet.model.digest import sha256
 
 #: Bytes of a chunk; the last one of a file may be shorter.
 CHUNK: Final = 256 * 1024
@@ -154,7 +155,7 @@ def packed(message: Message) -> bytes:
 
 def digest_of(data: bytes) -> bytes:
     """Return the digest of a chunk."""
-    return hashlib.sha256(data).digest()[:DIGEST]
+    return sha256(data).digest()[:DIGEST]
 
 
 def split(digests: bytes) -> Iterator[bytes]:
