@@ -20,8 +20,8 @@ IMAGE: Final = "docker.io/restic/restic:0.18.1"
 PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
 #: The place of the lent folders in a container, and so in the repository.
 DATA: Final = "/data"
-#: Exit codes of restic, and one of our own.
-NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP = 10, 12, 20
+#: Exit codes of restic, and two of our own.
+NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED = 10, 12, 20, 21
 #: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
 SSH_KEY: Final = "SSH_KEY_FILE"
 FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
@@ -39,7 +39,10 @@ soon() (
   [ "$(date +%s)" -lt $end ] || echo "the repository did not answer in time" >&2
   exit $code
 )
-probe() {{ soon "${{1:-120}}" cat config --no-lock >/dev/null; }}
+probe() {{
+  soon "${{1:-120}}" cat config --no-lock >/dev/null; code=$?
+  case $code in 0 | {NO_REPOSITORY} | {WRONG_PASSWORD}) return $code ;; *) return {NOT_OPENED} ;; esac
+}}
 """
 
 # ``fetch FILE SNAPSHOT`` brings one backup into its folder, and prints its name.
@@ -93,7 +96,7 @@ echo "{{\\"checked\\": $(cat /cache/checked)}}"
 
 # The names of backups sort by their times. Each snapshot's id follows the paths that were found in it.
 _GET: Final = f"""\
-probe || exit
+probe 30 || exit
 found=$(run find --host "$CLUSTER" --no-lock --json "$FOLDER/$WANTED-????????T??????Z.tar") || exit
 set -- $(echo "$found" | awk -v RS=, -F '"' -v before="$FOLDER/$WANTED-$BEFORE" '
   $(NF-3) == "path" && $(NF-1) < before && $(NF-1) > best {{ best = $(NF-1); snapshot = "" }}

@@ -80,7 +80,7 @@ PROOFS = {
     "journeys": Proof(
         "every two features work together; SEED=n chooses other journeys, JOURNEYS=NAME some",
         ("busybox", "micromamba"),
-        ("caddy", "kubectl"),
+        ("caddy", "kubectl", "restic"),
         around=_ENGINES,
     ),
     "recovery": Proof(

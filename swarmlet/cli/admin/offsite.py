@@ -157,7 +157,9 @@ def get(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     request = (
         DownloadRequest(app=app, before=_unix_time(args.before)) if args.before else DownloadRequest(app=app)
     )
-    name, view = offsite.download(api, request), api.offsite.get()
+    if (view := api.offsite.get()).on:
+        render.say(f"looking for {app} in {view.repository}")
+    name = offsite.download(api, request)
     render.out(f"{name} is in {view.folders[0]} on {view.node}")
     render.say(f"next: stratoswarm volume restore {name} --folder {view.folders[0]}")
     return Exit.DONE

@@ -52,10 +52,7 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
     if request.dry_run or (is_same and not request.update):
         return replace(await _read_view(context, name), is_same=is_same)
     if record is None or not is_same:
-        version = now_ms if record is None else max(now_ms, record.version + 1)
-        record = SecretRecord(
-            name, version, context.services.keys.seal(request.value, "secret", name), context.actor
-        )
+        record = next_version(context, name, request.value, record)
     result = await context.writer.apply(
         SetSecret(
             at_ms=now_ms,
@@ -78,6 +75,12 @@ def _is_login(value: bytes) -> bool:
     """Return whether nodes can log in with a value, which may end with a line break."""
     user, _, password = value.rstrip(b"\r\n").partition(b":")
     return bool(user and password) and not {*b"\r\n\0"} & {*user, *password}
+
+
+def next_version(context: Context, name: str, value: bytes, before: SecretRecord | None) -> SecretRecord:
+    """Return the record of a secret with a new value, which is sealed."""
+    version = max(context.now_ms(), before.version + 1 if before else 0)
+    return SecretRecord(name, version, context.services.keys.seal(value, "secret", name), context.actor)
 
 
 def _is_same(context: Context, record: SecretRecord, value: bytes) -> bool:

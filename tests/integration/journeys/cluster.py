@@ -16,6 +16,7 @@ from tests.fakes.receivers import receiver
 from tests.integration import own_engines as own
 from tests.integration import released
 from tests.integration.asking import requested
+from tests.integration.data.offsite import Estate
 from tests.integration.harness import TODAY, Programs, Running, eventually
 from tests.integration.home import Home, socket_on
 from tests.integration.internet import caddy
@@ -62,11 +63,24 @@ class Cluster:
         self.admin("secret", "set", app.SECRET_NAME, "--file", str(secret))
         (home.directory / "start.py").write_text(app.SCRIPT)
         if journey.reach == "domain" or journey.action in RESTORES:
-            self._join(
-                "gate", "ports", SWARM_READABLE_DIRS=str(Path(caddy()).parent), **self._sharing("backups")
-            )
-        if journey.reach == "domain":
+            self._add_gate()
+
+    def _add_gate(self) -> None:
+        settings = {"SWARM_READABLE_DIRS": str(Path(caddy()).parent), **self._sharing("backups")}
+        if self.journey.action == "restore-offsite":
+            self._estate = Estate(self.home, self._stack)
+            self._estate.start_s3()
+            self._join("gate", "ports,docker,root", SWARM_DOCKER_HOST=self._estate.engine("gate"), **settings)
+        else:
+            self._join("gate", "ports", **settings)
+        if self.journey.reach == "domain":
             self.admin("domains", "on", "gate", "--program", caddy())
+
+    def copy_offsite(self) -> None:
+        """Turn the off-site copies on, and wait for the first one."""
+        done = self._estate.turn_on()
+        assert done.returncode == 0, done.stderr
+        self._estate.until_copied()
 
     def _use(self, programs: Programs) -> None:
         self.home.of_cluster = self.home.of_devices = programs

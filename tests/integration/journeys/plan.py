@@ -8,7 +8,7 @@ from typing import NamedTuple
 import covertable
 
 BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy")
-RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "recover")
+RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "restore-offsite", "recover")
 DIMENSIONS = {
     "work": ("container", "process", "script", "schedule", "setup"),
     "layout": ("one-node", "spread", "pinned", "two-replicas"),
@@ -62,6 +62,7 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a pasted file brings no script along": (("script",), ("dashboard",)),
     "only a lost node is recovered": (("recover",), sorted({*DIMENSIONS["event"]} - {"node-lost"})),
     "a page uploads a file in the browser's own tests": (("dashboard",), ("restore-file",)),
+    "only the command line fetches off-site copies": (("dashboard", "library"), ("restore-offsite",)),
     "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
     "the dashboard does not remove whole apps": (("dashboard",), ("remove",)),

@@ -51,6 +51,7 @@ def _command(cluster: Cluster, step: str, name: str, *more: str) -> list[str]:
         "stop": ["stop", "--app", name],
         "remove": ["rm", name, "--volumes", "--yes"],
         "start": ["start", name],
+        "fetch": ["offsite", "get", name],
         "backup": ["volume", "backup", name, *place],
     }[step]
 

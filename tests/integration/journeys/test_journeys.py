@@ -14,6 +14,7 @@ import pytest
 
 from tests.integration import kubectl
 from tests.integration import own_engines as own
+from tests.integration.data import offsite
 from tests.integration.internet import caddy
 from tests.integration.journeys.cluster import LAST_RELEASE
 from tests.integration.journeys.plan import BAD_UPDATES, Journey, cover
@@ -92,6 +93,7 @@ def begin(tmp_path_factory) -> Iterator:
     """A function that begins journeys, several at a time."""
     own.lacking("busybox", "dockerd")
     caddy()
+    offsite.tools()
     kubectl.program("KUBECTL_NEW")
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         yield lambda chosen: {one: pool.submit(take, one, tmp_path_factory.mktemp("j")) for one in chosen}

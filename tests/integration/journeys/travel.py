@@ -120,6 +120,8 @@ class _Trip:
             time.sleep(3)  # for some records
             self._lost = (time.monotonic() - 1, float("inf"))
             self._try("backup", app.NAME)
+        if self._journey.action == "restore-offsite" and self._journey.event != "upgrade":
+            self._cluster.copy_offsite()
 
     def _act(self) -> None:
         action, store = self._journey.action, f"{app.NAME}/store"
@@ -227,6 +229,8 @@ class _Trip:
         node = ["left"] if action == "restore-elsewhere" or self._journey.event == "node-lost" else []
         if action == "recover":
             self._home.wait_state("right", "down", 90)
+        elif action == "restore-offsite":
+            self._fetch_offsite()
         is_done = self._try(*(("recover", "right") if action == "recover" else ("restore", app.NAME)), *node)
         self._lost = (self._lost[0], time.monotonic()) if is_done and action != "restore-as" else (0, 0)
         if is_done and action == "restore-as":
@@ -237,6 +241,13 @@ class _Trip:
                 "a restore",
                 _UNWAITED_S,
             )
+
+    def _fetch_offsite(self) -> None:
+        if self._journey.event == "upgrade":  # the last release has no off-site copies
+            self._cluster.copy_offsite()
+        for backup in self._home.directory.glob(f"backups/{app.NAME}-*.tar"):
+            backup.unlink()
+        self._try("fetch", app.NAME)
 
     def _nodes_of_store(self) -> set[str]:
         replicas = self._home.workload("store").get("assignments", ())

@@ -6,7 +6,7 @@ import time
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control import volumes
+from swarmlet.coordinator.control import secrets, volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle, deploy
 from swarmlet.coordinator.control.offsite.timing import copier_of, copying_node, is_running, last_run
@@ -30,13 +30,14 @@ from swarmlet.model.offsite import (
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import NO_REPOSITORY, PASSPHRASE, WRONG_PASSWORD
+from swarmlet.model.offsite_workload import NO_REPOSITORY, NOT_OPENED, PASSPHRASE, WRONG_PASSWORD
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import WorkloadView
 
 _MEANINGS = {
     NO_REPOSITORY: "there is no repository at that address any more",
     WRONG_PASSWORD: "the password of the repository is wrong",
+    NOT_OPENED: "the repository does not answer, or refuses its keys",
 }
 
 
@@ -126,13 +127,10 @@ def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
 
 
 async def _keep_passphrase(context: Context, passphrase: str) -> None:
-    now_ms, before = context.now_ms(), await context.reader.read(queries.secret, PASSPHRASE)
+    before = await context.reader.read(queries.secret, PASSPHRASE)
+    new = secrets.next_version(context, PASSPHRASE, passphrase.encode(), before)
     await context.writer.apply(
         SetSecret(
-            at_ms=now_ms,
-            actor=context.actor,
-            name=PASSPHRASE,
-            version=max(now_ms, before.version + 1) if before else now_ms,
-            value=context.services.keys.seal(passphrase.encode(), "secret", PASSPHRASE),
+            at_ms=context.now_ms(), actor=context.actor, name=new.name, version=new.version, value=new.value
         )
     )
