@@ -103,6 +103,21 @@ def test_a_workload_that_has_ended_gives_its_port_away(state: AssignmentState) -
     asyncio.run(run())
 
 
+async def test_a_refused_visitor_is_forgotten_once_the_workload_listens() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        number = free.getsockname()[1]
+    web, cluster = workload("web", ports=(Port(port=80, publish=number),)), ClusterState(CLUSTER)
+    cluster.load([HERE], [web], [assignment("web", node_uid=HERE.node_uid, state=AssignmentState.RUNNING)])
+    async with asyncio.TaskGroup() as tasks:
+        ports = PortProxy(cluster, port_connections.PortConnections(nobody_connects), "127.0.0.1", tasks)
+        ports.begin()
+        ports.connections.refusals[number] = "connection refused"
+        for listening, warnings in (("another", 1), (web.workload_id, 0)):
+            ports.forget_refusals(listening)
+            assert len([*ports.refused(web)]) == warnings
+        ports.stop()
+
+
 def test_replicas_with_the_published_number_go_to_other_machines() -> None:
     demand = demand_of(spec(**SAME))
     refusal = refuse(demand, HERE, facts_of(HERE, features=names(), here=True), Usage())
