@@ -11,7 +11,7 @@ import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.system import portable
-from swarmlet.transfer.messages import LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
+from swarmlet.transfer.messages import CHUNK, LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
 
 #: Seconds in which the other side may read a failure.
 _PARTING_S: Final = 10.0
@@ -116,7 +116,7 @@ class Channel:
             self._connection.settimeout(_PARTING_S)
             self._connection.sendall(packed(Failed(failure.code, failure.fields)))
             self._connection.shutdown(socket.SHUT_WR)
-            while self._connection.recv(1 << 20):
+            while self._connection.recv(CHUNK):
                 pass
 
     @contextlib.contextmanager
@@ -136,7 +136,7 @@ class Channel:
 
     def _read(self, count: int) -> bytes:
         with contextlib.suppress(OSError):
-            while len(self._received) < count and (data := self._connection.recv(1 << 20)):
+            while len(self._received) < count and (data := self._connection.recv(CHUNK)):
                 self._received += data
         data = bytes(self._received[:count])
         del self._received[:count]

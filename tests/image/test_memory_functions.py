@@ -1,4 +1,4 @@
-"""The ``memset`` and ``memcmp`` of the image's interpreter, with Python's bytes as their oracle."""
+"""The functions for memory of the image's interpreter, with Python's bytes as their oracle."""
 
 from __future__ import annotations
 
@@ -29,6 +29,19 @@ def test_memset_fills_its_bytes_and_no_others(library: ctypes.CDLL) -> None:
         answer = library.memset(ctypes.byref(buffer, offset), 0x1A7, ctypes.c_size_t(size))
         assert buffer.raw == (bytes(offset) + b"\xa7" * size).ljust(150, b"\0")
         assert answer == ctypes.addressof(buffer) + offset
+
+
+@pytest.mark.parametrize("name", ["memcpy", "memmove"])
+def test_a_copy_has_the_bytes_from_before_it_however_the_ranges_overlap(
+    library: ctypes.CDLL, name: str
+) -> None:
+    copy, before, source = getattr(library, name), bytes(range(256)) * 2, 120
+    copy.restype = ctypes.c_void_p
+    for size, target in itertools.product(SIZES, range(2 * source)):
+        buffer = ctypes.create_string_buffer(before, len(before))
+        answer = copy(ctypes.byref(buffer, target), ctypes.byref(buffer, source), ctypes.c_size_t(size))
+        assert buffer.raw == before[:target] + before[source : source + size] + before[target + size :]
+        assert answer == ctypes.addressof(buffer) + target
 
 
 @pytest.mark.parametrize("name", ["memcmp", "bcmp"])
