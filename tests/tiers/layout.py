@@ -8,15 +8,11 @@ QUICK, CORE, PROOF = "quick", "core", "proof"
 
 #: The folder of each area. The areas with long files come first, so that no worker is left with one.
 AREAS = {
-    **{
-        name: f"tests/integration/{name}"
-        for name in (
-            "journeys", "node", "coordinators", "dashboard", "upgrade", "network", "compose", "containers",
-            "data", "kube", "python", "deploy", "processes", "joining", "commands",
-        )
-    },
-    "image": "tests/image",
-    "bench": "tests/bench",
+    name: f"tests/{name}" if name in {"bench", "image"} else f"tests/integration/{name}"
+    for name in (
+        "journeys", "bench", "dashboard", "node", "coordinators", "upgrade", "data", "network", "image",
+        "compose", "containers", "commands", "joining", "kube", "python", "processes", "deploy",
+    )
 }  # fmt: skip
 CORE_PATHS = ("tests/budgets", "tests/native")
 QUICK_PATHS = ("tests/sim", "tests/contract", "tests/wheels", "tests/test_architecture.py", "tests/unit")

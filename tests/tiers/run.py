@@ -91,10 +91,10 @@ def has_own_engines() -> bool:
 def batches(paths: Sequence[str], tiers: Sequence[str]) -> list[Batch]:
     """Return the runs for the tests of some tiers in some paths."""
     options = [f"--tier={tier}" for tier in tiers]
-    # Clusters wait more than they compute. Containers do not: with more workers Podman needs 20 s for one.
-    many, few = 2 * CORES + 1, CORES + 1
+    # Clusters mostly wait: a worker uses a quarter of a core, and a third to a half with containers.
+    many, few = 4 * CORES, 2 * CORES
     if not has_own_engines():
-        return [Batch("on this machine's engines", paths, options, many)]
+        return [Batch("on this machine's engines", paths, options, few + 1)]
     on_engines = [*options, "-m", "engine"]
     listed = _output(*_PYTEST, "--collect-only", *on_engines, *paths)
     files = [*dict.fromkeys(line.partition("::")[0] for line in listed if "::" in line)]
