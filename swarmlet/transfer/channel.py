@@ -15,12 +15,14 @@ from swarmlet.transfer.messages import CHUNK, LENGTH, MOST_BYTES, AnyMessage, Fa
 
 #: Seconds in which the other side may read a failure.
 _PARTING_S: Final = 10.0
+#: Room for a chunk and the start of the next message, so that little has to be moved.
+_BUFFER_BYTES: Final = CHUNK + 4096
 _DECODER: Final = msgspec.msgpack.Decoder(AnyMessage)
 
 _Expected = TypeVar("_Expected", bound=Message)
 
 
-def read_message(read: Callable[[int], bytes]) -> AnyMessage | None:
+def read_message(read: Callable[[int], bytes | memoryview]) -> AnyMessage | None:
     """Return the next message that ``read`` gives; ``None`` if its bytes end before the message does.
 
     Raises:
@@ -53,7 +55,9 @@ class Channel:
         """Use ``connection``, from which ``received`` was read already; the caller closes it."""
         connection.settimeout(None)
         self._connection = connection
-        self._received = bytearray(received)
+        self._buffer = memoryview(bytearray(received))
+        #: The part of the buffer that was received and not yet read.
+        self._start, self._end = 0, len(received)
         self._is_readable = portable.readiness(connection)
         self._is_aborted = False
 
@@ -134,10 +138,23 @@ class Channel:
         with contextlib.suppress(OSError):
             self._connection.shutdown(socket.SHUT_RDWR)
 
-    def _read(self, count: int) -> bytes:
+    def _read(self, count: int) -> memoryview:
+        """Return the next bytes, fewer if the connection ends. The next call may overwrite them."""
+        if self._start + count > len(self._buffer):
+            self._make_room(count)
         with contextlib.suppress(OSError):
-            while len(self._received) < count and (data := self._connection.recv(CHUNK)):
-                self._received += data
-        data = bytes(self._received[:count])
-        del self._received[:count]
+            while self._end - self._start < count:
+                if not (size := self._connection.recv_into(self._buffer[self._end :])):
+                    break
+                self._end += size
+        data = self._buffer[self._start : min(self._start + count, self._end)]
+        self._start += len(data)
         return data
+
+    def _make_room(self, count: int) -> None:
+        """Move the unread bytes to the start of a buffer that holds ``count`` bytes."""
+        unread, size = self._buffer[self._start : self._end], max(count, _BUFFER_BYTES)
+        if len(self._buffer) != size:
+            self._buffer = memoryview(bytearray(size))
+        self._buffer[: len(unread)] = unread
+        self._start, self._end = 0, len(unread)

@@ -182,7 +182,7 @@ class Staging:
             self._segments.append(self._segments[-1] + 1 if self._segments else 0)
             self._writing = self.create(f"{self._segments[-1]}{_CHUNKS}")
         self._places[digest] = self._segments[-1] << 32 | self._writing.tell()
-        self._writing.write(_HEAD.pack(digest, len(data)) + data)
+        self._writing.writelines((_HEAD.pack(digest, len(data)), data))
         self.size += len(data)
 
     def close(self) -> None:

@@ -25,7 +25,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.transfer import archive, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
 from swarmlet.transfer.listing import trees_of
-from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Have, Tree
+from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Have, Tree, packed
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging, staging
@@ -334,3 +334,28 @@ def test_any_bytes_are_a_message_or_a_clear_error(data: bytes) -> None:
     with contextlib.suppress(SwarmletError):
         read_message(stream.read)
     assert not stream.read()
+
+
+@settings(max_examples=40, deadline=None)
+@given(
+    st.lists(st.integers(0, 9) | st.integers(CHUNK - 9, CHUNK + 5000) | st.just(3 * CHUNK), max_size=6),
+    st.integers(0, 9) | st.integers(0, 2 * CHUNK),
+    st.integers(0, 9),
+)
+def test_messages_of_any_size_arrive_whole_until_the_connection_ends(
+    sizes: list[int], read_before: int, cut_off: int
+) -> None:
+    sent = [Chunk(random.Random(size).randbytes(size)) for size in sizes]
+    data = b"".join(map(packed, sent)) + packed(Chunk(b"unfinished"))[:cut_off]
+    near, far = socket.socketpair()
+
+    def write() -> None:
+        with near:
+            near.sendall(data[read_before:])
+
+    with ThreadPoolExecutor(1) as threads, far:
+        threads.submit(write)
+        channel = Channel(far, data[:read_before])
+        assert [channel.receive() for _ in sent] == sent
+        with pytest.raises(SwarmletError, match="SWL-570"):
+            channel.receive()
