@@ -41,12 +41,16 @@ _MORE_S = 60.0
 
 
 class Ended(NamedTuple):
-    """The outcome of a change of one workload: ``failure`` says why the change did not succeed."""
+    """The outcome of a change of one workload: ``failure`` says why the change did not succeed.
+
+    ``was_awaited`` says that a line of progress was printed for it.
+    """
 
     told: ChangeView
     item: WorkloadView
     said: str
     failure: SwarmletError | None
+    was_awaited: bool
 
 
 def until_settled(
@@ -108,7 +112,8 @@ def follow(
                 if status.end is not End.THROUGH and item.spec.together and not item.running:
                     neighbours.failed.update(item.spec.together.names)
                 wait.warn_of_replicas(item, reporter)
-                results.append(Ended(followed.told, item, status.said, failure(followed.told, item, status)))
+                error = failure(followed.told, item, status)
+                results.append(Ended(followed.told, item, status.said, error, followed.was_awaited))
                 yield results[-1]
                 if pending and status.end is End.HOMELESS and cause_of(item).code == LOST:
                     # Those that need it would wait for as long as a person takes to decide.
@@ -164,6 +169,11 @@ class _Followed:
         self.waits = False
         self._printed: str | None = None
         self._well_since: float | None = None
+
+    @property
+    def was_awaited(self) -> bool:
+        """Whether a line of progress was printed."""
+        return self._printed is not None
 
     def _refuses_all(self, item: WorkloadView) -> bool:
         self._is_silent = refuses_all(self._api, item, did_before=self._is_silent)

@@ -216,6 +216,8 @@ def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limi
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
         elif result.item.condition:
             render.warn(f"{result.item.name} is unchanged, and {result.item.condition}: {result.item.reason}")
+        elif result.was_awaited:
+            render.say(f"{result.item.name} {result.said}")
         if result.failure is None:
             is_new = result.told.change is Change.CREATE and bool(result.item.running)
             code = max(code, check_open(api, result.item, render, is_new=is_new))
