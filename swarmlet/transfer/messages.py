@@ -52,9 +52,13 @@ class Have(Message, frozen=True, tag="have"):
 
 
 class Chunk(Message, frozen=True, tag="chunk"):
-    """A part of a file."""
+    """A part of a file. A receiver stores it under ``digest``, and compares the two when it uses it.
+
+    Senders before 0.4.0 name no digest.
+    """
 
     data: bytes
+    digest: bytes = b""
 
 
 class Tree(Message, frozen=True, tag="tree"):

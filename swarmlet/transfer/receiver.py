@@ -46,7 +46,7 @@ def receive(
     with staged.create(_UNFINISHED) as listing:
         while not isinstance(message := channel.receive(), Done):
             if isinstance(message, Chunk):
-                staged.add(message.data)
+                staged.add(message.data, message.digest)
             elif isinstance(message, Tree | Entry):
                 if fault := check.fault_of(message):
                     raise error(Code.TRANSFER_FAILED, detail=fault)

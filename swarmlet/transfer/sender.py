@@ -115,7 +115,7 @@ class Sender:
         self._channel.check()
         digest = digest_of(data)
         if digest != self._last and digest not in self._have:  # equal neighbours are zeros, mostly
-            self._write(packed(Chunk(data)))
+            self._write(packed(Chunk(data, digest)))
             self.sent += len(data)
         self._last = digest
         self.read += len(data)

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import IO, Final
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.system import portable
+from swarmlet.system import page_cache, portable
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, split
@@ -172,9 +172,9 @@ class Staging:
     def _in_basis(self) -> Collection[bytes]:
         return self.basis.places if self.basis else ()
 
-    def add(self, data: bytes) -> None:
-        """Store a chunk, unless it is stored."""
-        digest = digest_of(data)
+    def add(self, data: bytes, digest: bytes) -> None:
+        """Store a chunk, unless it is stored. Its digest is checked when it is read."""
+        digest = digest if len(digest) == DIGEST else digest_of(data)  # older senders name none
         if digest in self._places or not data:
             return
         if self._writing is None or self._writing.tell() >= _SEGMENT_BYTES:
@@ -189,7 +189,8 @@ class Staging:
         """Write the chunks that were added."""
         writing, self._writing = self._writing, None
         if writing is not None:
-            writing.close()
+            with writing:
+                page_cache.release(writing)
 
     def discard(self) -> None:
         """Delete all files of the directory."""

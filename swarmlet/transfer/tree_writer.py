@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import IO, Final
 
+from swarmlet.system import page_cache
 from swarmlet.transfer.holes import data_ranges
 from swarmlet.transfer.messages import Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
@@ -21,6 +22,8 @@ _ACCESS_LISTS: Final = (b"system.posix_acl_access", b"system.posix_acl_default")
 _CAPABILITIES: Final = b"security.capability"
 _AS_OWNER: Final = stat.S_ISUID | stat.S_ISGID
 _SHOWN: Final = 120
+#: The disk begins to write a large file after each of so many chunks.
+_CHUNKS_AT_A_TIME: Final = 8
 
 
 class OwnerError(Exception):
@@ -157,7 +160,7 @@ def _private(path: str | bytes, flags: int) -> int:
 def _fill(file: IO[bytes], item: Item) -> None:
     """Write the content of a file between its holes."""
     ranges, left = data_ranges(item.entry), 0
-    for data in item.content() if item.content else ():
+    for count, data in enumerate(item.content() if item.content else (), 1):
         rest = memoryview(data)
         while rest:
             if not left:
@@ -165,6 +168,8 @@ def _fill(file: IO[bytes], item: Item) -> None:
                 file.seek(offset)
             written = file.write(rest[:left])
             rest, left = rest[written:], left - written
+        if count % _CHUNKS_AT_A_TIME == 0:
+            page_cache.release(file)
     file.truncate(item.entry.size)
 
 

@@ -25,10 +25,10 @@ from swarmlet.errors import SwarmletError
 from swarmlet.transfer import archive, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
 from swarmlet.transfer.listing import trees_of
-from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Have, Tree, packed
+from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Have, Tree, digest_of, packed
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
-from swarmlet.transfer.staging import Staging, staging
+from swarmlet.transfer.staging import Staging, listing_name, staging
 from swarmlet.transfer.tar import END, member_bytes
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items
 from swarmlet.transfer.tree_writer import write_directory
@@ -183,6 +183,25 @@ def test_a_chunk_that_the_disk_damaged_is_sent_again(volume: Path, tmp_path: Pat
     send(tmp_path / "staged", directory_items(str(volume)))
     unpack(tmp_path / "staged", tmp_path / "copy")
     assert described(tmp_path / "copy") == described(volume)
+
+
+@pytest.mark.parametrize("named", [b"", b"short", digest_of(b"right")])
+def test_a_chunk_is_used_only_if_it_has_the_digest_that_the_listing_names(
+    tmp_path: Path, named: bytes
+) -> None:
+    entry = Entry(b"file", EntryKind.FILE, 0o600, size=5, chunks=digest_of(b"right"))
+
+    def read(data: bytes) -> list[bytes]:
+        with staging(str(tmp_path / data.decode())) as staged:
+            staged.add(data, named)
+            staged.close()
+            with staged.create(listing_name("a")) as listing:
+                listing.write(packed(TREE) + packed(entry))
+            return [*staged.contents(["a"]).of(entry)]
+
+    assert read(b"right") == [b"right"]
+    with pytest.raises(SwarmletError, match=r"is damaged|is missing"):
+        read(b"wrong")
 
 
 def test_chunks_go_after_their_last_use_where_room_is_short(
