@@ -197,12 +197,15 @@ class _Trip:
         if action == "remove":
             self._remove()
             return
+        # An app that needs the lost node stays down, and the rule on status asks for its problem.
+        can_run = self._journey.event != "node-lost" or self._timeline.visits[-1].works
         if self._try("stop", app.NAME):
             self._expect(lambda visit: visit.answer is None, "stopping")
             again = ("deploy", self._file()) if self._journey.front == "kubectl" else ("start", app.NAME)
             if not self._try(*again):
                 return
-            self._expect_version(1, "a new start")
+            if can_run:
+                self._expect_version(1, "a new start")
         self._timeline.pauses[-1] = since, time.monotonic()
 
     def _remove(self) -> None:
