@@ -71,7 +71,7 @@ def turn_on(
 
     def opened(keys: Keys) -> OffsiteRequest:
         request = replace(settings, variables=dict(keys.variables), passphrase=keys.passphrase)
-        text = sheet_of(keys, cluster.name, cluster.cluster_id, settings.folder)
+        text = sheet_of(keys, cluster.name, cluster.cluster_id, settings)
         if earlier is None:  # first, so that no repository ever has a password that nobody knows
             _write(place.sheet, text)
         try:
@@ -92,7 +92,10 @@ def turn_on(
         if failure.fields.get("exit_code") != str(WRONG_PASSWORD) or not (password := ask_password()):
             raise
         request = opened(keys._replace(variables={**keys.variables, PASSWORD: password}))
-    if earlier is None and api.offsite.get().repository == without_password(place.repository):
+    before = api.offsite.get()
+    for name in [name for name in before.folders if name not in {settings.folder, *settings.also}]:
+        reporter.warn(f"{name} is no longer copied; to go on copying it, add  --also {name}")
+    if earlier is None and before.repository == without_password(place.repository):
         reporter.warn("keep the earlier recovery sheet too: the copies made so far need its passphrase")
     return api.offsite.turn_on(request)
 

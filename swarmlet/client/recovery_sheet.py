@@ -6,10 +6,11 @@ The sheet is a script for a shell. Its comments are the instructions, and its co
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.model.backup_layout import CLUSTER
+from swarmlet.model.offsite import OffsiteRequest
 from swarmlet.model.offsite_workload import CONTENT, DATA, SSH_KEY, SSH_OPTIONS, file_lines
 
 _PASSPHRASE: Final = "CLUSTER_PASSPHRASE"  # noqa: S105 - a name
@@ -24,15 +25,15 @@ _INSTRUCTIONS: Final = """\
 # If all machines are lost, install restic (0.17 or newer) and stratoswarm on a new one. Put this file
 # into an empty folder there, as recovery.txt, and run these commands in that folder, in one shell.
 #
-# 1. Download the backups:
+# 1. Download the backups and any other folders that were copied:
 #
 #      . ./recovery.txt
-#      restic restore latest:{data}/{folder} --host {cluster_id} --target backups
+{downloads}
 #
 # 2. Restore the cluster, with its secrets and users, and start it:
 #
 #      (umask 077; printf '%s\\n' "${passphrase}" >passphrase.txt)
-#      newest=$(ls backups/{cluster}-*.tar | tail -n 1)
+#      newest=$(ls {folder}/{cluster}-*.tar | tail -n 1)
 #      stratoswarm cluster restore "$newest" --passphrase-file passphrase.txt
 #      rm passphrase.txt
 #      stratoswarm up --detach
@@ -40,18 +41,22 @@ _INSTRUCTIONS: Final = """\
 # 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
 #    prints the command.
 #
-# 4. Restore each application from its newest file in backups. Replace APP by its name, and NODE by one
+# 4. Restore each application from its newest file in {folder}. Replace APP by its name, and NODE by one
 #    that is ready in the list:
 #
 #      stratoswarm nodes ls
-#      stratoswarm volume restore "$(ls backups/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
+#      stratoswarm volume restore "$(ls {folder}/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
-# 5. Remove each old node: stratoswarm nodes rm NODE
-#    Share a folder for new backups: stratoswarm down; SWARM_FOLDERS={folder}=$PWD/backups stratoswarm up -d
-#    Turn the copies on again: stratoswarm offsite on "$RESTIC_REPOSITORY" --folder {folder}
+# 5. Share the folders from this machine, and turn the copies on again. Replace NODE by this machine's
+#    name in that list:
+#
+#      stratoswarm down
+#      SWARM_FOLDERS="{shared}" stratoswarm up --detach
+#      stratoswarm offsite on "$RESTIC_REPOSITORY" --node NODE {options}
+#
+# 6. Remove each lost node with: stratoswarm nodes rm NODE
 #
 # For earlier copies, list them with restic snapshots, and put an id in place of "latest" in step 1.
-# Further folders are in {data} too: restic restore latest:{data}/NAME --host {cluster_id} --target NAME
 
 """
 
@@ -67,11 +72,19 @@ class Keys(NamedTuple):
         return "Keys(...)"
 
 
-def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, folder: str) -> str:
+def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRequest) -> str:
     """Return the text of the sheet."""
-    name = " ".join(cluster_name.split())
+    folders = dict.fromkeys(map(_one_line, (settings.folder, *settings.also)))
     text = _INSTRUCTIONS.format(
-        name=name, cluster_id=cluster_id, folder=folder, data=DATA, cluster=CLUSTER, passphrase=_PASSPHRASE
+        name=_one_line(cluster_name),
+        downloads="\n".join(
+            f"#      restic restore latest:{DATA}/{one} --host {cluster_id} --target {one}" for one in folders
+        ),
+        folder=_one_line(settings.folder),
+        cluster=CLUSTER,
+        passphrase=_PASSPHRASE,
+        shared=",".join(f"{one}=$PWD/{one}" for one in folders),
+        options=_one_line(shlex.join(_options(settings))),
     )
     lines = [f"export {one}={shlex.quote(value)}\n" for one, value in keys.variables.items()]
     text += "".join((_VARIABLES, *lines, f"{_PASSPHRASE}={shlex.quote(keys.passphrase)}\n", _END))
@@ -79,6 +92,22 @@ def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, folder: str) -> str
     if SSH_KEY + CONTENT in keys.variables:
         text += f'restic() {{ command restic -o "sftp.args={SSH_OPTIONS}" "$@"; }}\n'
     return text
+
+
+def _one_line(text: str) -> str:
+    return " ".join(text.split())
+
+
+def _options(settings: OffsiteRequest) -> Iterator[str]:
+    """Yield the options of ``offsite on`` that repeat some settings on another node."""
+    given = (
+        ("--folder", settings.folder),
+        *(("--also", name) for name in settings.also),
+        ("--keep", settings.keep),
+        ("--limit-upload", settings.limit_upload),
+        ("--image", settings.image),
+    )
+    return (word for flag, value in given if value for word in (flag, str(value)))
 
 
 def keys_in(sheet: str) -> Keys | None:

@@ -139,7 +139,7 @@ an older agent restores it as a file of the volume |
 | backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
 | backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
 | off-site copies: the recovery sheet; the cluster's backup inside `swarmlet-cluster-TIME.tar` | 1 | 0.4.0; for an older version, take `cluster.tar` out of it with `tar` |
-| a backup that is never deleted: `NAME.tar.keep`; where a volume's backup is: the optional `verified` | 1 | 0.4.0; an older agent reads neither |
+| a backup that is never deleted: `NAME.tar.keep`; where a volume's backup is: the optional `verified`; a volume that a restored node lacks: `expected` | 1 | 0.4.0; an older agent reads none of them |
 | a workload that was pruned or removed: the optional `dropped` | 1 | 0.4.0; an older coordinator ignores it |
 
 ## In a container

@@ -15,8 +15,8 @@ from swarmlet.model.workload import WorkloadSpec
 #: The application that makes the copies.
 OFFSITE_APP: Final = "swarmlet-offsite"
 DEFAULT_KEEP: Final = "7d,4w,12m"
-#: ``all``, or numbers of hourly, daily, weekly, monthly and yearly copies.
-KEEP_PATTERN: Final = r"\A(all|[1-9][0-9]{0,3}[hdwmy](,[1-9][0-9]{0,3}[hdwmy]){0,4})\Z"
+#: Nothing, ``all``, or numbers of hourly, daily, weekly, monthly and yearly copies.
+KEEP_PATTERN: Final = r"\A(|all|[1-9][0-9]{0,3}[hdwmy](,[1-9][0-9]{0,3}[hdwmy]){0,4})\Z"
 #: The variables with the address and the password of the repository.
 REPOSITORY, PASSWORD = "RESTIC_REPOSITORY", "RESTIC_PASSWORD"
 
@@ -30,7 +30,7 @@ class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):
         also: Further folders of that node.
         variables: The variables of restic, with its repository and its password.
         passphrase: Encrypts the keys in the cluster's own backup. It never reaches a node.
-        keep: How many copies stay, such as ``7d,4w,12m``; or ``all``.
+        keep: How many copies stay, such as ``7d,4w,12m``; or ``all``. Without it, as many as so far.
         limit_upload: The most KiB a second; 0 for no limit.
         image: The image of restic.
     """
@@ -42,7 +42,7 @@ class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):
     passphrase: Annotated[str, limits(min_length=16, max_length=256)]
     keep: Annotated[
         str, limits(pattern=KEEP_PATTERN, flag="--keep", takes="all, or numbers such as 7d,4w,12m")
-    ] = DEFAULT_KEEP
+    ] = ""
     limit_upload: Annotated[int, limits(ge=0, le=10**9, flag="--limit-upload")] = 0
     image: Annotated[str, limits(max_length=512, flag="--image")] = ""
 

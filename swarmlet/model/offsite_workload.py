@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.model.offsite import OFFSITE_APP, OffsiteRequest
+from swarmlet.model.offsite import DEFAULT_KEEP, OFFSITE_APP, OffsiteRequest
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import DAY_S, ContainerOptions, Folder, LogsPolicy, Mode, Volume
 from swarmlet.model.workload import Kind, WorkloadSpec
@@ -117,14 +117,16 @@ def file_lines(variables: Collection[str]) -> str:
     )
 
 
-def copy_deployment(request: OffsiteRequest, cluster_id: str, node_uid: str) -> DeployRequest:
-    """Return the request for the workload that makes the copies.
+def copy_deployment(
+    request: OffsiteRequest, cluster_id: str, node_uid: str, earlier: WorkloadSpec | None
+) -> DeployRequest:
+    """Return the request for the workload that makes the copies, in the place of an ``earlier`` one.
 
     The coordinator starts it after backups. Its own schedule goes on while the coordinator is away.
     """
-    # The copies of two days stay too: a folder that has lost its files must not replace today's good copy.
-    periods = (f"--keep-{_PERIODS[part[-1]]} {part[:-1]}" for part in request.keep.split(","))
-    keep = "" if request.keep == "all" else " ".join(("--keep-within 2d", *periods))
+    keep = _keep_options(request.keep or DEFAULT_KEEP)
+    if earlier and not request.keep:  # an option that was left out must not delete copies
+        keep = earlier.env.get("KEEP", keep)
     settings = {
         "CLUSTER": cluster_id,
         "KEEP": keep,
@@ -142,6 +144,13 @@ def copy_deployment(request: OffsiteRequest, cluster_id: str, node_uid: str) -> 
         logs=LogsPolicy(14 * DAY_S),
     )
     return DeployRequest(app=OFFSITE_APP, workloads=(workload,))
+
+
+def _keep_options(keep: str) -> str:
+    """Return restic's options for the copies that stay; none if all do."""
+    # The copies of two days stay too: a folder that has lost its files must not replace today's good copy.
+    periods = (f"--keep-{_PERIODS[part[-1]]} {part[:-1]}" for part in keep.split(","))
+    return "" if keep == "all" else " ".join(("--keep-within 2d", *periods))
 
 
 def open_task(request: OffsiteRequest, cluster_id: str, node_uid: str) -> SubmitRequest:

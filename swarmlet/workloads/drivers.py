@@ -15,6 +15,7 @@ from swarmlet.model.workload import Kind
 from swarmlet.workloads.driver_protocol import Driver, Run, Settings
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
+from swarmlet.workloads.persistence.volume_notes import volumes_root
 from swarmlet.workloads.processes.driver import ProcessDriver
 from swarmlet.workloads.processes.engine_sockets import own_sockets
 from swarmlet.workloads.processes.readable_paths import Readable
@@ -126,7 +127,7 @@ class Drivers:
 
             return EngineVolumes(engine(), node, contents)
 
-        volumes = Volumes(Path(settings.data_dir, "volumes", node.cluster_id), clock, engine_volumes)
+        volumes = Volumes(volumes_root(settings.data_dir, node.cluster_id), clock, engine_volumes)
         work.volumes = volumes.usage
         gpus, devices = Gpus(settings.gpus, node.name, ask), DeviceProvider(settings.devices, node)
         secrets = Secrets(contents.sealed, node)

@@ -59,9 +59,9 @@ def add_on(parser: Parser) -> None:
     parser.add_argument("--ssh-key", metavar="FILE", help="the private key for SFTP")
     parser.add_argument(
         "--keep",
-        default=DEFAULT_KEEP,
+        default="",
         metavar="COUNTS",
-        help=f"how many daily, weekly and monthly copies stay, or all ({DEFAULT_KEEP})",
+        help=f"how many daily, weekly and monthly copies stay, or all (as before, else {DEFAULT_KEEP})",
     )
     parser.add_argument(
         "--limit-upload", type=whole, default=0, metavar="KIB", help="upload at most so many KiB a second"
@@ -136,7 +136,7 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         f"{view.node} copies {', '.join(view.folders)} there after each backup, with a backup of the cluster"
     )
     render.out(f"wrote {args.sheet}: keep it away from these machines. Without it nobody can restore")
-    render.say("the first copy starts now;  stratoswarm offsite  shows when it is done")
+    render.say("a copy starts now;  stratoswarm offsite  shows when it is done")
     return Exit.DONE
 
 

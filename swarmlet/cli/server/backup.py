@@ -32,7 +32,8 @@ GOSSIPED_MS = 7 * 86_400_000
 _ASKING_S = 3.0
 _NODE_MOVES = (
     "- the node beside the backed up coordinator runs here now, under its old name; an agent that stayed on"
-    " that machine ends with its work (SWL-216), and can join as a new node"
+    " that machine ends with its work (SWL-216), and can join as a new node. Its volumes are not in"
+    " this backup: applications that had data there wait for  stratoswarm volume restore"
 )
 _TRIAL = "- this is a trial: no node comes here; start it, look at it, end it, and delete the directory"
 
@@ -121,6 +122,7 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
     from swarmlet.cli.server.restore_guard import refuse_living  # noqa: PLC0415 - as above
     from swarmlet.coordinator.backups.restore import Purpose, restore_backup  # noqa: PLC0415 - slow to load
     from swarmlet.coordinator.host.timekeeper import Clocks, judge  # noqa: PLC0415 - as above
+    from swarmlet.workloads.persistence.volume_notes import Notes, volumes_root  # noqa: PLC0415 - as above
 
     directory = _directory(args)
     _end_in_order()
@@ -128,7 +130,12 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
         args.file,
         directory,
         lambda: take_passphrase(args.passphrase_file, render, twice=False),
-        purpose=Purpose(SystemClock(), args.trial, None if args.force else partial(refuse_living, render)),
+        purpose=Purpose(
+            SystemClock(),
+            args.trial,
+            check=None if args.force else partial(refuse_living, render),
+            expect=lambda node, cluster_id, volumes: Notes(volumes_root(node, cluster_id)).expect(volumes),
+        ),
     )
     manifest, start = restored.manifest, "up" if restored.has_node else "cluster start"
     render.out(manifest.cluster_id)

@@ -12,7 +12,7 @@ import errno
 import os
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
@@ -31,10 +31,11 @@ from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.sealing.authority_format import SealError
-from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content
+from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content, volumes_on
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.digest import sha256, sha256_hex
+from swarmlet.model.volumes import Kept
 
 #: Files and directories that are moved, in this order.
 _MOVE_ORDER: Final = (
@@ -71,11 +72,13 @@ class Purpose(NamedTuple):
         clock: Gives the time of the restore.
         is_trial: Whether the copy only tries the backup; it gets neither a rank nor the node of the backup.
         check: Called with the verified manifest and the cluster's pin, except for a trial; raises to refuse.
+        expect: Called with the directory of the backup's node, the cluster's id and the node's volumes.
     """
 
     clock: Clock
     is_trial: bool = False
     check: Callable[[Manifest, bytes], None] | None = None
+    expect: Callable[[Path, str, Sequence[Kept]], None] | None = None
 
 
 class _TakenError(Exception):
@@ -247,7 +250,11 @@ def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
         return
     if purpose.check is not None:
         purpose.check(manifest, Keys.open(unpacked).authority.pin)
-    restores.raise_number(unpacked, purpose.clock.wall_ms(), machine_name(), _copied_node(unpacked))
+    node_uid = _copied_node(unpacked)
+    restores.raise_number(unpacked, purpose.clock.wall_ms(), machine_name(), node_uid)
+    if node_uid and purpose.expect is not None:
+        volumes = volumes_on(unpacked / archive_format.DATABASE, node_uid)
+        purpose.expect(unpacked / coordinator_paths.NODE, manifest.cluster_id, volumes)
 
 
 def _brings_node(unpacked: Path, directory: Path) -> bool:

@@ -27,7 +27,7 @@ from swarmlet.coordinator.nodes.lease_grants import LeaseGrants, Terms
 from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.relay import Stream
-from swarmlet.coordinator.nodes.reports import Reports, without_sealed
+from swarmlet.coordinator.nodes.reports import Reports, with_restart, without_sealed
 from swarmlet.coordinator.nodes.session import Phase, confirms_next, plain_serial
 from swarmlet.coordinator.nodes.streams import Streams
 from swarmlet.coordinator.nodes.volume_records import cloud_command, engine_command, volumes_command
@@ -313,7 +313,9 @@ class Members:
                 at_ms=self._clock.wall_ms(),
                 actor=f"node:{peer.node_uid}",
                 node_uid=peer.node_uid,
-                observations=tuple(without_sealed(self._cluster, item) for item in observations),
+                observations=tuple(
+                    without_sealed(self._cluster, with_restart(self._cluster, item)) for item in observations
+                ),
             ),
         )
         return result.taken

@@ -20,6 +20,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem
 from swarmlet.model.causes import cause_of, without_output
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
 
 logger = logging.getLogger("swarmlet.coordinator.reports")
@@ -52,6 +53,18 @@ def _cost(observation: Observation | None) -> int:
         return 0
     of_cause = len(msgspec.msgpack.encode(observation.cause)) if observation.cause else 0
     return _BASE_COST * (1 + len(observation.runs)) + len(observation.reason) + of_cause
+
+
+def with_restart(cluster: ClusterState, observation: Observation) -> Observation:
+    """Count a restart for a running replica that its node begins anew, as it does without its journal.
+
+    The store takes an earlier state only with a restart, and would go on saying that the replica runs.
+    """
+    record = cluster.assignments.get(observation.assignment_id)
+    if record is None or record.restarts or observation.restarts:
+        return observation
+    is_anew = (record.state, observation.state) == (AssignmentState.RUNNING, AssignmentState.PREPARING)
+    return replace(observation, restarts=1) if is_anew else observation
 
 
 def without_sealed(cluster: ClusterState, observation: Observation) -> Observation:

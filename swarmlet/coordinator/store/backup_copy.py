@@ -12,7 +12,9 @@ from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import node_updates, queries
 from swarmlet.coordinator.store.connection import is_full, open_reader, translate, translated
 from swarmlet.coordinator.store.encryption_migration import open_sealed
+from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import ClusterRecord
+from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import content_of
 
 
@@ -49,6 +51,14 @@ def needed_content(path: Path) -> frozenset[str]:
         ]
         images = (record.content for record in queries.images(db))
         return frozenset().union(*map(content_of, specs), *images, node_updates.content(db))
+
+
+def volumes_on(path: Path, node_uid: str) -> list[Kept]:
+    """Return the volumes that a node has according to a copy, but for the cache of the off-site copies."""
+    with contextlib.closing(open_reader(path)) as db, translated(path):
+        caches = {row.spec.name for row in queries.workloads(db) if is_offsite(row.spec)}
+        node = queries.node(db, node_uid)
+        return [one for one in (node and node.profile.volumes) or () if one.workload not in caches]
 
 
 def cluster_in(path: Path, keys: DataKeys) -> ClusterRecord | None:

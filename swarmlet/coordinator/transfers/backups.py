@@ -206,7 +206,8 @@ def lender_of(
     lenders = [node for node in lenders if node.state is not NodeState.DOWN] or lenders[:1]
     if len(lenders) > 1:
         names = few(sorted(node.name for node in lenders), 5)
-        raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {lenders[0].name}")
+        best = min(lenders, key=lambda node: node.state is not NodeState.READY)
+        raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {best.name}")
     if reason := why_unreachable(cluster, lenders[0]):
         raise error(Code.TRANSFER_FAILED, detail=reason)
     return lenders[0]

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from swarmlet import decoding
-from swarmlet.model.volumes import Key, Verified
+from swarmlet.model.volumes import Kept, Key, Verified
 from swarmlet.system import private_files
 
 _ABOUT: Final = "about"
@@ -28,6 +28,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     It is held while it belongs to a container that did not begin as root, as all did before ``held`` came.
     While it is ``empty``, no replica could write to it, and its first content may be there in part; once that
     is whole, replicas can ``read`` it. A ``marked`` directory has an attribute that one made anew lacks.
+    An ``expected`` volume is known only from a backup of the cluster, and has not been found here yet.
     """
 
     used_ms: int = 0
@@ -38,6 +39,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     backed_up_ms: int = 0
     marked: bool = False
     verified: Verified | None = None
+    expected: bool = False
 
     @property
     def has_data(self) -> bool:
@@ -71,6 +73,20 @@ class Notes:
         _replace(self._root / directory_name(key) / _ABOUT, msgspec.json.encode(about), sync=sync)
         self._write_apart(key, about)
 
+    def expect(self, volumes: Iterable[Kept]) -> None:
+        """Describe the volumes of a node whose identity came without them, so that none starts empty.
+
+        Raises:
+            OSError: The data directory cannot be written.
+        """
+        for one in volumes:
+            self._apart.parent.mkdir(mode=0o700, exist_ok=True)
+            self._apart.mkdir(exist_ok=True)
+            about = About(
+                one.used_ms, backed_up_ms=one.backed_up_ms, verified=one.verified or None, expected=True
+            )
+            _replace(self._apart / directory_name(one.key), msgspec.json.encode(about), sync=True)
+
     def deployed(self, key: Key) -> bytes:
         """Return the note of a volume that follows a folder (``resources/folder_merge.py``), if any."""
         try:
@@ -93,6 +109,11 @@ class Notes:
             self._apart.parent.mkdir(mode=0o700, exist_ok=True)
             self._apart.mkdir(exist_ok=True)
             _replace(self._apart / directory_name(key), msgspec.json.encode(about), sync=False)
+
+
+def volumes_root(data_dir: str | Path, cluster_id: str) -> Path:
+    """Return the directory of the volumes that a node has for a cluster."""
+    return Path(data_dir, "volumes", cluster_id)
 
 
 def directory_name(key: Key) -> str:

@@ -85,6 +85,10 @@ class EngineVolumes(Protocol):
         """Return the names of volumes that removed nodes left in the engine; end their containers."""
         ...
 
+    async def find(self, key: Key) -> str:
+        """Return the name of a volume that this node has made earlier; empty if there is not exactly one."""
+        ...
+
     async def make(self, key: Key, known_name: str) -> str:
         """Create a volume unless it exists as ``known_name``; return the engine's name of it."""
         ...
@@ -314,7 +318,7 @@ class Volumes:
             raise self._unwritable(place, failure) from failure
         # The cluster finds the newest copy by this time, which a wrong clock must not turn back.
         used_ms = max(self._clock.wall_ms(), before.used_ms + 1)
-        about = replace(before, used_ms=used_ms, engine=engine or before.engine, **begun)
+        about = replace(before, used_ms=used_ms, engine=engine or before.engine, expected=False, **begun)
         if not engine:
             about = replace(about, marked=_mark(data))
         try:
@@ -420,9 +424,17 @@ class Volumes:
             is_there = await self._engine.has(about.engine)
         else:
             is_there = await asyncio.to_thread(self._has_directory, key)
-        if self._known.get(key) is about:  # else it was replaced or removed meanwhile
+        if about.expected and not is_there:
+            await self._look_in_engine(key, about)
+        if self._known.get(key) is about:  # else it was found, replaced or removed meanwhile
             (self._lost.discard if is_there else self._lost.add)(key)
         return key in self._lost
+
+    async def _look_in_engine(self, key: Key, about: About) -> None:
+        """Take over an expected volume from the engine: a cluster may be restored on its old machine."""
+        with contextlib.suppress(SwarmletError):  # it stays lost, and is looked for again
+            if (name := await self._engine.find(key)) and self._known.get(key) is about:
+                await asyncio.to_thread(self.replace, key, Stored(name, Path(), held=False), about.used_ms)
 
     async def inherit(self, volumes: Iterable[Kept], node_uids: Collection[str]) -> None:
         """Take over those of ``volumes`` that the engine still has from removed nodes of this device.

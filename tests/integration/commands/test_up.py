@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -137,3 +138,28 @@ def test_a_folder_called_swarmlet_where_it_is_typed_is_not_run(world: World, mon
     world.forks = False
     up(world)
     assert world.stratoswarm("down").returncode == 0
+
+
+def test_after_a_restore_of_the_cluster_an_app_on_its_node_waits_for_its_data(world: World) -> None:
+    up(world)
+    script = "echo start >>data/log; echo $(cat data/log).; exec sleep 600"
+    world.stratoswarm_ok(
+        "run", "--name", "db", "--mode", "service", "-v", "data:data", "--", "sh", "-c", script
+    )
+    eventually(lambda: "start." in world.stratoswarm("logs", "db").stdout, "the first start")
+    app, cluster, passphrase = (world.directory / name for name in ("db.tar", "cluster.tar", "passphrase"))
+    passphrase.touch(mode=0o600)
+    passphrase.write_text("correct horse")
+    world.stratoswarm_ok("volume", "backup", "db", str(app))
+    world.stratoswarm_ok("cluster", "backup", str(cluster), "--passphrase-file", str(passphrase))
+    world.stratoswarm_ok("down")
+    shutil.rmtree(world.cluster_dir)
+
+    world.stratoswarm_ok("cluster", "restore", str(cluster), "--passphrase-file", str(passphrase))
+    up(world)
+    eventually(lambda: world.workload("db")["state"] == "pending", "the app waiting")
+    assert "SWL-589" in world.stratoswarm_ok("problems", "--output", "json")
+    assert not [*world.cluster_dir.glob("node/volumes/*/db.0.data/data")]
+    world.stratoswarm_ok("volume", "restore", str(app))
+    eventually(lambda: "start start." in world.stratoswarm("logs", "db").stdout, "a start with the data")
+    world.stratoswarm_ok("down")

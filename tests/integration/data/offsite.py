@@ -165,8 +165,11 @@ class Estate:
         """Type the commands of the recovery sheet on a new machine, and return the cluster there."""
         (place := self.home.directory / "anew").mkdir()
         shutil.copy(self.sheet, place / "recovery.txt")
-        *first, restore = re.findall(r"^#      (.*)", self.sheet.read_text(), re.MULTILINE)
-        each = [restore.replace("APP", app).replace("NODE", "anew") for app in apps]
+        typed = [
+            line.replace("APP", app).replace("NODE", "anew")
+            for line in re.findall(r"^#      (.*)", self.sheet.read_text(), re.MULTILINE)
+            for app in (apps if "APP" in line else [""])
+        ]
         new = Home(place, None)
         env = {
             "PATH": f"{tools()}:{Path(self.home.of_cluster.stratoswarm[0]).parent}:{os.environ['PATH']}",
@@ -174,7 +177,7 @@ class Estate:
             "SWARM_DOCKER_HOST": self.engine("anew"), "SWARM_NODE_NAME": "anew",
         }  # fmt: skip
         self._stack.callback(new.stratoswarm, "down")
-        words = self.home.host("anew").command(["sh", "-ex", "-c", "\n".join([*first, *each])])
+        words = self.home.host("anew").command(["sh", "-ex", "-c", "\n".join(typed)])
         with (log := place / "typed.log").open("w") as file:
             done = subprocess.run(
                 words, cwd=place, env=env, stdout=file, stderr=file, timeout=600, check=False

@@ -39,10 +39,13 @@ APP = {
 
 def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_lost(tmp_path: Path) -> None:
     (folder := tmp_path / "backups").mkdir()
+    (photos := tmp_path / "photos").mkdir()
+    (photos / "cat.jpg").write_text("a cat")
+    folders = f"backups={folder},photos={photos}"
     with estate_in(tmp_path) as estate:
         home = estate.home
         estate.start_s3()
-        estate.join("nas", SWARM_FOLDERS=f"backups={folder}")
+        estate.join("nas", SWARM_FOLDERS=folders)
         (tmp_path / "secret").write_text(SECRET)
         home.stratoswarm_ok("secret", "set", "token", "--file", str(tmp_path / "secret"))
         home.deploy(APP)
@@ -91,12 +94,12 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         estate.destroy("nas")
         shutil.rmtree(folder)
         folder.mkdir()
-        estate.join("box", SWARM_FOLDERS=f"backups={folder}")
+        estate.join("box", SWARM_FOLDERS=folders)
         home.wait_state("nas", "down")
         assert "is away" in estate.offsite("get", "git").stderr
         assert "off-site copy" in home.stratoswarm("nodes", "recover", "nas").stdout
         moved_ms = int(time.time() * 1000)
-        assert "fetched git-" in estate.turn_on().stderr
+        assert "fetched git-" in estate.turn_on("--also", "photos").stderr
         eventually(lambda: (home.ask("/v1/offsite")["copied_ms"] or 0) > moved_ms, "a copy from box", 180)
         home.stratoswarm_ok("nodes", "recover", "nas", "--yes", timeout_s=120)
         says(home, "db", f"nas box {PASSWORD} {SECRET}.")
@@ -104,6 +107,10 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
 
         estate.destroy("box")
         home.coordinator.kill()
-        for lost in (folder, home.cluster_dir):
+        for lost in (folder, photos, home.cluster_dir):
             shutil.rmtree(lost)
-        says(estate.follow_sheet(["git"]), "db", f"nas anew {PASSWORD} {SECRET}.")
+        new = estate.follow_sheet(["git"])
+        says(new, "db", f"nas anew {PASSWORD} {SECRET}.")
+        assert (new.directory / "photos/cat.jpg").read_text() == "a cat"
+        view = new.ask("/v1/offsite")
+        assert (view["node"], view["folders"]) == ("anew", ["backups", "photos"])

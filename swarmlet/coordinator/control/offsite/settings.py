@@ -77,8 +77,9 @@ async def turn_on(context: Context, request: OffsiteRequest) -> OffsiteView:
     """Keep the passphrase of the cluster's backup, and deploy the workload that makes the copies."""
     cluster, node = context.services.cluster, _node_for(context, request)
     await _keep_passphrase(context, request.passphrase)
+    earlier = cluster.whole_spec(row.workload_id) if (row := copier_of(cluster)) else None
     await deploy.deploy(
-        context, offsite_workload.copy_deployment(request, cluster.cluster.cluster_id, node.node_uid)
+        context, offsite_workload.copy_deployment(request, cluster.cluster.cluster_id, node.node_uid, earlier)
     )
     row = copier_of(cluster)
     if row and (loss_of(cluster, row, 0) or home_of(cluster, row, 0) not in (None, node)):  # only a cache

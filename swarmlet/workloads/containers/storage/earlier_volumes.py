@@ -1,4 +1,4 @@
-"""Finds the volumes that removed nodes of this device left in its engine, by their labels."""
+"""Finds the volumes that earlier agents of this device left in its engine, by their labels."""
 
 from __future__ import annotations
 
@@ -20,10 +20,8 @@ from swarmlet.workloads.containers.storage.volumes import LABEL_VOLUME, ask_engi
 _GRACE_S: Final = 30
 
 
-async def inherit(engine: Engine, keys: Collection[Key], node_uids: Collection[str]) -> dict[Key, str]:
+async def find(engine: Engine, keys: Collection[Key], node_uids: Collection[str]) -> dict[Key, str]:
     """Return the engine's name of each volume that these nodes left exactly once.
-
-    Their containers are removed first: one that runs on must not share its data with a successor.
 
     Raises:
         SwarmletError: ``SWL-503``, ``SWL-507``: the engine does not answer, or refuses.
@@ -33,7 +31,15 @@ async def inherit(engine: Engine, keys: Collection[Key], node_uids: Collection[s
         listed = await ask_engine(engine, "GET", f"/volumes?filters={_of_node(node_uid)}") or {}
         for volume in listed.get("Volumes") or ():
             names[(volume.get("Labels") or {}).get(LABEL_VOLUME, "")].append(str(volume["Name"]))
-    found = {key: left[0] for key in keys if len(left := names[".".join(map(str, key))]) == 1}
+    return {key: left[0] for key in keys if len(left := names[".".join(map(str, key))]) == 1}
+
+
+async def inherit(engine: Engine, keys: Collection[Key], node_uids: Collection[str]) -> dict[Key, str]:
+    """Find the volumes of removed nodes, as :func:`find` does.
+
+    Their containers are removed first: one that runs on must not share its data with a successor.
+    """
+    found = await find(engine, keys, node_uids)
     for node_uid in node_uids if found else ():
         for container in await ask_engine(
             engine, "GET", f"/containers/json?all=1&filters={_of_node(node_uid)}"

@@ -83,6 +83,12 @@ class EngineVolumes:
 
         return await earlier_volumes.inherit(self._engine, keys, node_uids)
 
+    async def find(self, key: Key) -> str:
+        """Return the name of a volume that this node has made earlier; empty if there is not exactly one."""
+        from swarmlet.workloads.containers.storage import earlier_volumes  # noqa: PLC0415 - after a restore only
+
+        return (await earlier_volumes.find(self._engine, [key], [self._node.node_uid])).get(key, "")
+
     async def make(self, key: Key, known_name: str) -> str:
         """Create a volume unless it exists as ``known_name``; return the engine's name of it."""
         label, name = ".".join(map(str, key)), known_name or self.name_of(key)

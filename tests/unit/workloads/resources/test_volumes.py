@@ -12,8 +12,10 @@ from msgspec import UNSET, UnsetType
 from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.model.spec import File, Mode, Volume
+from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Kind, Resources
 from swarmlet.workloads.driver_protocol import Job, NotYetError
+from swarmlet.workloads.persistence.volume_notes import Notes
 from swarmlet.workloads.resources.volumes import Volumes
 from tests.unit.workloads.samples import assignment
 
@@ -31,6 +33,9 @@ class Engine:
 
     async def inherit(self, keys, _node_uids):
         return {key: name for key in keys if (name := "-".join(map(str, key))) in self.there}
+
+    async def find(self, key) -> str:
+        return (await self.inherit([key], ())).get(key, "")
 
     async def make(self, key, called: str) -> str:
         name = called or "-".join(map(str, key))
@@ -306,3 +311,16 @@ async def test_a_volume_that_the_engine_has_pruned_is_lost(tmp_path) -> None:
     with pytest.raises(NotYetError):
         await here.grant(container)
     assert not engine.there
+
+
+@pytest.mark.parametrize("kind", [Kind.PROCESS, Kind.CONTAINER])
+async def test_a_volume_that_a_restored_node_expects_is_lost_unless_its_engine_has_it(tmp_path, kind) -> None:
+    root, engine = tmp_path / "volumes" / "cluster", Engine()
+    Notes(root).expect([Kept("w", 0, "data", used_ms=5, backed_up_ms=7)])
+    here = Volumes(root, SystemClock(), (lambda: engine) if kind.needs_engine else None)
+    with pytest.raises(NotYetError, match="SWL-589"):
+        await here.grant(job(kind=kind))
+    assert (here.kept(), engine.there) == ((Kept("w", 0, "data", 5, 0, 7, lost=True),), set())
+    engine.there.add("w-0-data")
+    await here.check(engine=False)
+    assert [(one.lost, one.backed_up_ms) for one in here.kept()] == [(not kind.needs_engine, 7)]
