@@ -128,6 +128,11 @@ class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
         """Whether replicas are being replaced or moved."""
         return self.rollout.active or len(self.numbers) > self.wanted
 
+    @property
+    def may_be_rolled_back(self) -> bool:
+        """Whether a failure of this workload may roll back a deployment."""
+        return bool(self.spec.together or self.rollout.deployed_ms or self.rollout.probation)
+
 
 class VersionRecord(msgspec.Struct, frozen=True, gc=False):
     """An earlier version of a workload, for as long as a replica has it or a revert may need it."""

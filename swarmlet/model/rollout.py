@@ -57,6 +57,14 @@ class Moved(msgspec.Struct, frozen=True, gc=False):
     epoch: int
 
 
+class Probation(msgspec.Struct, frozen=True, gc=False):
+    """A version that was replaced while it could still fail, the version before it, and its deployment."""
+
+    version: int
+    previous: int
+    deployed_ms: int
+
+
 class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The wanted replicas, and the state of their update.
 
@@ -95,6 +103,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         port_check: Whether new copies have to listen on their ports.
         cause: The cause of the failure in ``reason``.
         dropped: Why the workload has left its application.
+        probation: Goes on if the newest version is rolled back.
     """
 
     revision: int = 0
@@ -127,6 +136,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     port_check: bool = False
     cause: Cause | UnsetType = UNSET
     dropped: Dropped | None = None
+    probation: Probation | None = None
 
     @property
     def active(self) -> bool:
@@ -242,7 +252,16 @@ def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollou
         next=None,
         opens_ms=0,
         at_once=False,
+        probation=_probation(rollout, before if settled else rollout.good, now_ms),
     )
+
+
+def _probation(rollout: Rollout, good: int | None, now_ms: int) -> Probation | None:
+    """Return the probation of the version to which a new one would be rolled back, unless it is over."""
+    found, previous = rollout.probation, rollout.good or rollout.previous
+    if good == rollout.newest and previous:
+        found = Probation(good, previous, rollout.deployed_ms)
+    return found if found and found.version == good and now_ms - found.deployed_ms < PROBATION_MS else None
 
 
 def waiting_rollout(rollout: Rollout, version: int, opens_ms: int, reason: str) -> Rollout:

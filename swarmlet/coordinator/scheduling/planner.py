@@ -252,7 +252,7 @@ class _Planner:
     def _goes_back(self, workload: WorkloadRecord) -> bool:
         """Return whether this plan takes back a deployment of a workload's application."""
         app = workload.spec.app
-        if not (workload.spec.together or workload.rollout.deployed_ms):
+        if not workload.may_be_rolled_back:
             return False
         if (key := app or workload.workload_id) not in self._reverts:
             application = self._dependencies(app) if app else Dependencies(self._cluster, app, workload)

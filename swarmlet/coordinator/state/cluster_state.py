@@ -365,7 +365,7 @@ class ClusterState:
     def _may_hold_up_update(self, record: AssignmentRecord) -> bool:
         """Return whether other workloads may wait for a replica, or go back if it fails."""
         workload = self.workloads.get(record.workload_id)
-        if workload is None or not (workload.spec.together or workload.rollout.deployed_ms):
+        if workload is None or not workload.may_be_rolled_back:
             return False
         return bool(self.rolling and workload.spec.together) or record.restarts > 0 or not is_live(record)
 

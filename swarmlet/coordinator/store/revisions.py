@@ -60,12 +60,16 @@ def add(db: sqlite3.Connection, before: WorkloadRecord, record: VersionRecord, c
     )
 
 
-def note_failure(db: sqlite3.Connection, before: WorkloadRecord, rollout: Rollout) -> None:
-    """Store why a version failed, if a workload's new rollout is the first to say so."""
-    if rollout.failed is not None and rollout.failed != before.rollout.failed:
+def note_failure(db: sqlite3.Connection, before: WorkloadRecord, rollout: Rollout, version: int) -> None:
+    """Store why a version failed, if a workload's new rollout and version are the first to say so."""
+    failed = rollout.failed if rollout.failed != before.rollout.failed else None
+    probation = before.rollout.probation
+    if probation and rollout.failed and (before.version, version) == (probation.version, probation.previous):
+        failed = before.version
+    if failed is not None:
         db.execute(
             "UPDATE revision SET failure = ?, failed_ms = ? WHERE workload_id = ? AND version = ?",
-            (rollout.reason, rollout.since_ms, before.workload_id, rollout.failed),
+            (rollout.reason, rollout.since_ms, before.workload_id, failed),
         )
 
 

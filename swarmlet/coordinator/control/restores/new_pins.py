@@ -43,4 +43,4 @@ def _final(cluster: ClusterState, now_ms: int, row: WorkloadRecord) -> tuple[Rol
     if waiting := cluster.next_version(row.workload_id):
         step = begin(row, waiting, now_ms, at_once=True)
         rollout, version = step.rollout or rollout, step.version
-    return replace(rollout, good=None, previous=None, deployed_ms=0), version
+    return replace(rollout, good=None, previous=None, deployed_ms=0, probation=None), version

@@ -1,8 +1,8 @@
 """Takes back all of a deployment of which one part has failed, and says what stays new. Pure.
 
 A deployment fails with a new version, with a task or a new service that others wait for, or with a version
-that dies soon after its update is through. Data is never given to an older image for the fault of another
-program: the newer image may have converted it.
+that dies soon after its update is through, also if a later one has failed meanwhile. Data is never given to
+an older image for the fault of another program: the newer image may have converted it.
 """
 
 from __future__ import annotations
@@ -50,7 +50,8 @@ class _Failure(NamedTuple):
 def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deploy | None:
     """Return the command that takes back a failed deployment of an application, if there is one."""
     cluster = application.cluster
-    updated = [row for row in application.members if _is_revertible(row)]
+    resumed = (_on_probation_again(cluster, row, now_ms) for row in application.members)
+    updated = [row for row in resumed if _is_revertible(row)]
     if not updated or any(row.workload_id in cluster.holds for row in application.members):
         return None
     failure = next(_failed_versions(cluster, updated, observe, now_ms), None)
@@ -79,9 +80,42 @@ def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deplo
         actor=ACTOR,
         app=failure.row.spec.app,
         stop=tuple(row.workload_id for row in withdrawn),
-        steer=tuple(steers),
+        steer=tuple(_after_later_failure(cluster.workloads[one.workload_id], one) for one in steers),
         adjust=tuple(note for row in withdrawn if (note := _tried(application, row))),
     )
+
+
+def _on_probation_again(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> WorkloadRecord:
+    """Return a workload as it was before a failed update, if the version that came back can still fail."""
+    rollout, probation = row.rollout, row.rollout.probation
+    if probation is None or probation.version != row.version or rollout.deployed_ms or not _has_failed(row):
+        return row
+    is_kept = cluster.version(row.workload_id, probation.previous).version == probation.previous
+    if rollout.phase is Phase.PAUSED or not is_kept or now_ms - probation.deployed_ms >= PROBATION_MS:
+        return row
+    before = replace(
+        rollout,
+        phase=Phase.SETTLED,
+        newest=row.version,
+        previous=probation.previous,
+        failed=None,
+        deployed_ms=probation.deployed_ms,
+    )
+    return replace(row, rollout=before)
+
+
+def _after_later_failure(row: WorkloadRecord, steer: Steer) -> Steer:
+    """Return a step that was made for :func:`_on_probation_again` as one for the real workload."""
+    rollout = row.rollout
+    if steer.rollout.newest == rollout.newest:
+        return steer
+    if steer.version == row.version:
+        return replace(steer, rollout=replace(rollout, revision=steer.rollout.revision, probation=None))
+    reason = f"version {row.version} came back and failed too: {steer.rollout.reason}"
+    reverted = replace(
+        steer.rollout, newest=rollout.newest, failed=rollout.failed, reason=reason, probation=None
+    )
+    return replace(steer, rollout=reverted)
 
 
 def _is_revertible(row: WorkloadRecord) -> bool:

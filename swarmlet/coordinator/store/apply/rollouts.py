@@ -55,7 +55,7 @@ def become(
             workload.workload_id,
         ),
     )
-    revisions.note_failure(db, workload, rollout)
+    revisions.note_failure(db, workload, rollout, wanted.version)
     effects.workload(workload.workload_id)
     numbers = numbers_of(rollout, wanted.spec.replicas)
     for record in queries.assignments(db, workload_id=workload.workload_id, live=True):

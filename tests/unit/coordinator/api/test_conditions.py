@@ -10,6 +10,7 @@ import pytest
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.commands import ReportObserved
 from swarmlet.coordinator.views.problems.causes import problems
 from swarmlet.coordinator.views.problems.symptoms import Symptom
@@ -281,6 +282,33 @@ async def test_a_service_that_runs_apart_is_rolled_back_when_it_keeps_exiting_af
             state.workloads[workload_id].rollout.reason
             == "soon after its update, replica 1 on pi: exit code 1"
         )
+
+
+@pytest.mark.parametrize("app", ["shop", ""])
+@pytest.mark.parametrize("bad_updates", [1, 2])
+async def test_a_version_that_came_back_is_still_rolled_back_when_it_keeps_exiting(
+    tmp_path, app, bad_updates
+) -> None:
+    async with cluster(tmp_path) as client:
+        state = client.parts.cluster
+        workload_id, second = await updated(client, app=app)
+        await observe(client, second, State.RUNNING)
+        await client.parts.until(lambda: not state.workloads[workload_id].changing)
+        for version in range(3, 3 + bad_updates):
+            update = {"healthy_for_s": 0, "order": "start-first"}
+            await deploy(client, {**WEB, "update": update, "command": [f"bad-{version}"]}, app=app)
+            (bad,) = await replicas(client, workload_id, version=version)
+            await observe(client, bad, State.FAILED, exit_code=1)
+            await client.parts.until(lambda: not state.workloads[workload_id].changing)
+        for restarts in (1, 2, 3):
+            assert state.workloads[workload_id].version == 2
+            await observe(client, second, State.RUNNING, restarts=restarts - 1)
+            await observe(client, second, State.PREPARING, restarts=restarts, **EXITED)
+        await client.parts.until(lambda: state.workloads[workload_id].version == 1)
+        problem, *_ = (one for one in await listed(client) if one["kind"] == "update-failed")
+        assert "version 2 came back and failed too: soon after its update" in problem["detail"]
+        history = await client.parts.store.read(revisions.of_workload, workload_id)
+        assert [bool(one.failure) for one in history] == [False, *[True] * (1 + bad_updates)]
 
 
 @pytest.mark.parametrize(("before_s", "ran_s", "version"), [(400, 1, 1), (400, 500, 2), (30, 1, 2)])
