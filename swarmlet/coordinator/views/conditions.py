@@ -93,6 +93,12 @@ def _of_schedule(
     return status._replace(condition=Condition.FAILING)
 
 
+def shown_since_ms(status: WorkloadStatus) -> int:
+    """Return when the state or the condition that a workload shows began."""
+    is_dated = status.condition in {Condition.UNHEALTHY, Condition.UNREACHABLE}
+    return (is_dated and status.cause.since_ms) or status.since_ms
+
+
 def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[AssignmentRecord]:
     """Return the wanted replicas that have not ended, on nodes that are in contact."""
     latest = filter(None, map(cluster.latest(row.workload_id).get, row.numbers))

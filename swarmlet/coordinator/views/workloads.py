@@ -24,6 +24,7 @@ from swarmlet.coordinator.state.workload_status import (
     is_seeking,
     workload_status,
 )
+from swarmlet.coordinator.views.conditions import shown_since_ms
 from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
@@ -104,7 +105,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         workload_id=workload.workload_id,
         name=shown_name(cluster, workload.spec),
         state=status.state,
-        since_ms=status.since_ms,
+        since_ms=shown_since_ms(status),
         reason=status.reason,
         wanted=workload.wanted,
         running=status.running,
@@ -187,7 +188,7 @@ def workload_row(
         workload_id=workload.workload_id,
         name=shown_name(cluster, spec),
         state=status.state,
-        since_ms=status.since_ms,
+        since_ms=shown_since_ms(status),
         reason=status.reason or _why_taken_back(workload),
         wanted=workload.wanted,
         running=status.running,

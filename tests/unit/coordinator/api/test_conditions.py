@@ -143,7 +143,8 @@ async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path, later) -
             assert await shown(client) == (["unhealthy"], ["db is unhealthy"])
             assert await minutes_so_far(client) == minutes
             later(120)
-        assert (await listed(client))[0]["kind"] == "work-down"
+        (problem,), (_, workload) = await listed(client), await client.ask("GET", "/v1/workloads/db")
+        assert (problem["kind"], problem["since_ms"]) == ("work-down", workload["since_ms"])
         await observe(client, key, State.RUNNING, healthy_ms=1)
         assert await shown(client) == (["running"], [])
 
