@@ -12,6 +12,7 @@ import os
 import sys
 import tempfile
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 from tests.bench import installations, machine, processes, report
@@ -73,7 +74,7 @@ def main() -> int:
         top = Path(directory)
         top.chmod(0o755)  # workloads run the Pythons below it
         os.environ["SWARMLET_UNPACK_DIR"] = str(top / "unpacked")
-        one_file, by_pip = (TODAY, TODAY) if args.checkout else _installed(top)
+        one_file, by_pip = (TODAY, TODAY) if args.checkout else _installed(top, args.names or NAMES)
         for name in args.names or NAMES:
             began = time.perf_counter()
             print(f"{name} ...", file=sys.stderr, flush=True)
@@ -95,12 +96,13 @@ def main() -> int:
     return 1 if failed else 0
 
 
-def _installed(directory: Path) -> tuple[Programs, Programs]:
-    """Return the one-file programs, and an installation by pip."""
+def _installed(directory: Path, names: Iterable[str]) -> tuple[Programs, Programs]:
+    """Return the one-file programs, and an installation by pip if one of the measurements needs it."""
     one_file = installations.one_file()
     if one_file is None:
         sys.exit("bench: there are no programs\n  next: make programs PROCESSORS=here, or add --checkout")
-    return one_file, installations.by_pip(directory / "pip")
+    needs_pip = not (_TWICE | _BY_PIP).isdisjoint(names)
+    return one_file, installations.by_pip(directory / "pip") if needs_pip else one_file
 
 
 def _measure(name: str, plan: Plan, found: list[Figure]) -> None:
