@@ -1,7 +1,7 @@
 """Takes the values of secrets and variables out of what a program has printed. Pure.
 
-A program may print a value whole, cut off, encoded, in capitals, or only the password of a URL. So a text
-loses each longer piece that it has in common with a value, and each whole short value or password.
+A program may print a value whole, cut off, encoded, escaped, in capitals, or only the password of a URL. So a
+text loses each longer piece that it has in common with a value, and each whole short value or password.
 """
 
 from __future__ import annotations
@@ -31,6 +31,16 @@ _PASSWORDS: Final = re.compile(
 _OPTIONS: Final = re.compile(
     r"""(?<!\S)-[\w-]{0,40}(?:pass|pwd|secret|token|key)[\w-]{0,20}[ =]["']?([^\s"']{1,200})""", re.IGNORECASE
 )
+#: One character, or an escape for one byte or character as shells, programs, URLs and pages write it.
+_SIGN: Final = re.compile(
+    r"(?:\\+x|%)(?P<hex>[0-9a-f]{2})|\\+(?P<octal>[0-3][0-7]{2})|\\+(?P<control>[nrt])"
+    r"|(?:\\+u(?:0000)?|&#x)(?P<point>[0-9a-f]{4}|[0-9a-f]{2}(?=;));?|&#(?P<decimal>[0-9]{2,5});"
+    r"|&(?P<entity>amp|lt|gt|quot|apos);|.",
+    re.IGNORECASE | re.DOTALL | re.ASCII,
+)
+_NAMED: Final = {"n": "\n", "r": "\r", "t": "\t", "amp": "&", "lt": "<", "gt": ">"}
+#: Quoting adds these, so they count neither in a text nor in a value.
+_QUOTING: Final = b"\\'\""
 
 
 def passwords_in_command(words: Iterable[str]) -> list[str]:
@@ -52,6 +62,7 @@ def redacted(text: str, secrets: Collection[str], variables: Collection[str]) ->
     ]
     for form in (form for form in forms if len(form) < _PIECE and form in lower):
         spans += (found.span() for found in re.finditer(rf"(?<![^\W_]){re.escape(form)}(?![^\W_])", lower))
+    spans += _escaped_spans(text, [one for one in values | passwords if len(one) <= _LONGEST_ENCODED])
     spans += (found.span(1 if found[1] else 2) for found in _PASSWORDS.finditer(text))  # as from a file
     if len(text) >= _SHORTEST_VARIABLE and lower in everything:
         spans.append((0, len(text)))
@@ -59,6 +70,38 @@ def redacted(text: str, secrets: Collection[str], variables: Collection[str]) ->
         is_hidden[start:end] = [True] * (end - start)
     runs = groupby(zip(is_hidden, text, strict=True), key=lambda pair: pair[0])
     return "".join(HIDDEN if hidden else "".join(letter for _, letter in run) for hidden, run in runs)
+
+
+def _escaped_spans(text: str, values: Iterable[str]) -> Iterator[tuple[int, int]]:
+    """Yield the places where a text has a value with special characters, once its escapes are undone."""
+    plain, places = _unescaped(text)
+    special = (value for value in values if not (value.isascii() and value.isalnum()))
+    # Python also writes a letter of Latin-1 as one byte.
+    wanted = {_unescaped(form)[0] for value in special for form in (value, ascii(value))}
+    everything = b"\0".join(wanted)
+    found = [(at, _PIECE) for at in range(len(plain) - _PIECE + 1) if plain[at : at + _PIECE] in everything]
+    for value in (one for one in wanted if _SHORTEST_VARIABLE <= len(one) < _PIECE and not one.isalnum()):
+        found += ((one.start(), len(value)) for one in re.finditer(re.escape(value), plain))
+    return ((places[at][0], places[at + size - 1][1]) for at, size in found)
+
+
+def _unescaped(text: str) -> tuple[bytes, list[tuple[int, int]]]:
+    """Return the bytes that a text stands for, without quoting, and the place of each in the text."""
+    plain, places = bytearray(), list[tuple[int, int]]()
+    for sign in _SIGN.finditer(text):
+        meant = _meaning(sign).translate(None, _QUOTING)
+        plain += meant
+        places += [sign.span()] * len(meant)
+    return bytes(plain), places
+
+
+def _meaning(sign: re.Match[str]) -> bytes:
+    if sign["hex"] or sign["octal"]:
+        return bytes([int(sign["hex"], 16) if sign["hex"] else int(sign["octal"], 8)])
+    if sign["point"] or sign["decimal"]:
+        return chr(int(sign["point"], 16) if sign["point"] else int(sign["decimal"])).encode(errors="replace")
+    name = sign["control"] or sign["entity"]
+    return (_NAMED.get(name.lower(), "") if name else sign[0]).encode(errors="replace")
 
 
 def _lower(text: str) -> str:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import base64
+import html
 import json
+import shlex
+import subprocess
 from urllib.parse import quote
 
 import pytest
@@ -32,6 +35,33 @@ def test_a_secret_is_hidden_in_each_usual_form(form: str) -> None:
         redacted(f"cannot log in with {form} at db", [f"{PASSWORD}\n"], [])
         == "cannot log in with (sealed) at db"
     )
+
+
+def as_bash_quotes(value: str) -> str:
+    words = ["bash", "-c", 'printf %q "$0"', value]
+    return subprocess.run(words, env={"LC_ALL": "C"}, capture_output=True, text=True, check=True).stdout
+
+
+@pytest.mark.parametrize(
+    "secret", ["Grüße-Köln-Äpfel", "a$b&c!d#e(f)g*h", "k9'Z\"ü<x\\7'q", "пароль", "a&b!c"]
+)
+@pytest.mark.parametrize(
+    "escaped",
+    [
+        ascii,
+        shlex.quote,
+        html.escape,
+        as_bash_quotes,
+        quote,
+        lambda value: repr(value.encode()),
+        lambda value: json.dumps(repr(value.encode())),
+        lambda value: value.replace("'", "''"),
+        lambda value: value.encode("ascii", "xmlcharrefreplace").decode(),
+    ],
+)
+def test_a_secret_with_special_characters_is_hidden_however_they_are_escaped(secret: str, escaped) -> None:
+    shown = redacted(f"cannot read {escaped(secret)} at db", [secret], [])
+    assert shown.removeprefix("cannot read ").removesuffix(" at db").strip("b$'\"") == "(sealed)"
 
 
 @pytest.mark.parametrize("user", ["a", "an", "ana"])
