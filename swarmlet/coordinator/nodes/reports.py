@@ -64,7 +64,9 @@ def with_restart(cluster: ClusterState, observation: Observation) -> Observation
     if record is None or record.restarts or observation.restarts:
         return observation
     is_anew = (record.state, observation.state) == (AssignmentState.RUNNING, AssignmentState.PREPARING)
-    return replace(observation, restarts=1) if is_anew else observation
+    # An agent that has restarted may first repeat an older state from its journal.
+    is_later = observation.since_ms > record.state_since_ms
+    return replace(observation, restarts=1) if is_anew and is_later else observation
 
 
 def without_sealed(cluster: ClusterState, observation: Observation) -> Observation:

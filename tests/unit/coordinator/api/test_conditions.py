@@ -8,6 +8,7 @@ import contextlib
 import pytest
 
 from swarmlet.clock import SystemClock
+from swarmlet.coordinator.nodes.reports import with_restart
 from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store import revisions
@@ -128,6 +129,18 @@ async def test_a_replica_that_a_new_agent_finds_again_keeps_its_age(tmp_path, la
         later(300)
         await observe(client, key, State.RUNNING)
         assert (await client.ask("GET", "/v1/workloads/web"))[1]["since_ms"] == since_ms
+
+
+@pytest.mark.parametrize(("later_ms", "state"), [(1, State.PREPARING), (-1, State.RUNNING)])
+async def test_a_replica_runs_no_more_if_its_node_begins_it_anew(tmp_path, later_ms, state) -> None:
+    async with cluster(tmp_path) as client:
+        parts, (key,) = client.parts, await started(client, WEB)
+        record = parts.cluster.assignments[key]
+        seen = Observation(key, record.epoch, 10**12, State.PREPARING, record.state_since_ms + later_ms)
+        await parts.apply(
+            ReportObserved, node_uid=record.node_uid, observations=(with_restart(parts.cluster, seen),)
+        )
+        assert parts.cluster.assignments[key].state is state
 
 
 async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path, later) -> None:
