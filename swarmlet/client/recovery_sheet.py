@@ -30,13 +30,13 @@ _INSTRUCTIONS: Final = """\
 #      . ./recovery.txt
 {downloads}
 #
-# 2. Restore the cluster, with its secrets and users, and start it:
+# 2. Restore the cluster, with its secrets and users, and start it with the folders shared:
 #
 #      (umask 077; printf '%s\\n' "${passphrase}" >passphrase.txt)
 #      newest=$(ls {folder}/{cluster}-*.tar | tail -n 1)
 #      stratoswarm cluster restore "$newest" --passphrase-file passphrase.txt
 #      rm passphrase.txt
-#      stratoswarm up --detach
+#      SWARM_FOLDERS="{shared}" stratoswarm up --detach
 #
 # 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
 #    prints the command.
@@ -47,11 +47,10 @@ _INSTRUCTIONS: Final = """\
 #      stratoswarm nodes ls
 #      stratoswarm volume restore "$(ls {folder}/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
-# 5. Share the folders from this machine, and turn the copies on again. Replace NODE by this machine's
-#    name in that list:
+#    If an application mounts a folder that was not copied, its node has to share that one too.
 #
-#      stratoswarm down
-#      SWARM_FOLDERS="{shared}" stratoswarm up --detach
+# 5. Turn the copies on again. Replace NODE by this machine's name in that list:
+#
 #      stratoswarm offsite on "$RESTIC_REPOSITORY" --node NODE {options}
 #
 # 6. Remove each lost node with: stratoswarm nodes rm NODE

@@ -20,8 +20,8 @@ IMAGE: Final = "docker.io/restic/restic:0.18.1"
 PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
 #: The place of the lent folders in a container, and so in the repository.
 DATA: Final = "/data"
-#: Exit codes of restic, and two of our own.
-NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED = 10, 12, 20, 21
+#: Exit codes of restic, and three of our own.
+NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20, 21, 22
 #: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
 SSH_KEY: Final = "SSH_KEY_FILE"
 FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
@@ -70,7 +70,8 @@ done
 """
 
 # A run that a power cut has ended leaves its lock, which counts as stale after half an hour at the latest.
-# Exit code 3 means that a file vanished, as an old backup does after a new one.
+# Exit code 3 means that a file vanished, as an old backup does after a new one. A folder that has lost all
+# its files, as with a replaced disk, must not become the latest copy.
 _COPY: Final = f"""\
 unlocked() {{
   for _ in $(seq 35); do
@@ -84,6 +85,12 @@ copy() {{
   unlocked backup --host "$CLUSTER" --exclude '{DATA}/*/.*.partial' --limit-upload "$LIMIT" --json -q {DATA}
 }}
 probe || exit
+for folder in {DATA}/*; do
+  [ -z "$(ls -A "$folder")" ] || continue
+  run ls --no-lock --host "$CLUSTER" latest "$folder" 2>/dev/null | grep -q "^$folder/" || continue
+  echo "the folder ${{folder##*/}} is empty, and the last copy has files in it" >&2
+  exit {EMPTIED}
+done
 copy || {{ code=$?; [ $code = 3 ] && copy; }} || exit $code
 [ -z "$KEEP" ] || unlocked forget --host "$CLUSTER" --group-by host --quiet $KEEP || exit
 if [ -z "$(find /cache/checked -mtime -7 2>/dev/null)" ]; then

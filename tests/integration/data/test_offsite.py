@@ -30,6 +30,7 @@ APP = {
             "env": {"A": PASSWORD},
             "secret_env": {"B": "token"},
             "volumes": ["data:/data"],
+            "folders": ["photos:/photos:ro"],
             "constraints": ["name==nas"],
             "stop_grace": "1s",
         }
@@ -104,6 +105,11 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         home.stratoswarm_ok("nodes", "recover", "nas", "--yes", timeout_s=120)
         says(home, "db", f"nas box {PASSWORD} {SECRET}.")
         home.stratoswarm_ok("nodes", "rm", "nas")
+
+        estate.until_copied()
+        (photos / "cat.jpg").unlink()
+        home.stratoswarm_ok("trigger", "swarmlet-offsite/offsite")
+        eventually(lambda: "has become empty" in home.ask("/v1/offsite")["failure"], "the run failing", 90)
 
         estate.destroy("box")
         home.coordinator.kill()

@@ -30,7 +30,7 @@ from swarmlet.model.offsite import (
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import NO_REPOSITORY, NOT_OPENED, PASSPHRASE, WRONG_PASSWORD
+from swarmlet.model.offsite_workload import EMPTIED, NO_REPOSITORY, NOT_OPENED, PASSPHRASE, WRONG_PASSWORD
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import WorkloadView
 
@@ -38,6 +38,7 @@ _MEANINGS = {
     NO_REPOSITORY: "there is no repository at that address any more",
     WRONG_PASSWORD: "the password of the repository is wrong",
     NOT_OPENED: "the repository does not answer, or refuses its keys",
+    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
 }
 
 
