@@ -22,6 +22,13 @@ PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
 DATA: Final = "/data"
 #: Exit codes of restic, and three of our own.
 NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20, 21, 22
+#: What they mean for a run that makes a copy.
+MEANINGS: Final = {
+    NO_REPOSITORY: "there is no repository at that address any more",
+    WRONG_PASSWORD: "the password of the repository is wrong",
+    NOT_OPENED: "the repository does not answer, or refuses its keys",
+    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
+}
 #: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
 SSH_KEY: Final = "SSH_KEY_FILE"
 FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"

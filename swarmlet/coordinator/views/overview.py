@@ -16,6 +16,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.notes import Note
+from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import ClusterView
 
@@ -88,8 +89,9 @@ def _first(notes: Iterable[str]) -> list[str]:
 
 
 def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
-    """Yield a note for each lost volume."""
-    for loss in losses(cluster):
+    """Yield a note for each lost volume, but for the cache of the off-site copies."""
+    caches = {cluster.workloads[key].spec.name for key in cluster.names.of_app(OFFSITE_APP)}
+    for loss in (loss for loss in losses(cluster) if loss.volume.workload not in caches):
         volume, failure = loss.volume, error_of(cluster, loss)
         key = f"volume:{loss.node_uid}:{volume.workload}:{volume.replica}:{volume.name}"
         yield Note(key, str(failure), step=f" {failure.next}")

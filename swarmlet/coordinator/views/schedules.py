@@ -9,6 +9,8 @@ from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.cron import next_run, run_name
+from swarmlet.model.offsite import is_offsite
+from swarmlet.model.offsite_workload import MEANINGS
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
@@ -31,7 +33,9 @@ def last_failure(cluster: ClusterState, row: WorkloadRecord) -> Setback | None:
     if not failed:
         return None
     streak = f" ({len(failed)} runs in a row have failed)" if len(failed) > 1 else ""
-    return Setback(f"the run of {run_name(failed[0].due)}: {failed[0].reason}{streak}", failed[-1].ended_ms)
+    last = failed[0]
+    reason = MEANINGS.get(last.exit_code or 0, last.reason) if is_offsite(row.spec) else last.reason
+    return Setback(f"the run of {run_name(last.due)}: {reason}{streak}", failed[-1].ended_ms)
 
 
 def missed_run(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> Setback | None:

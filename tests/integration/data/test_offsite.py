@@ -109,7 +109,7 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         estate.until_copied()
         (photos / "cat.jpg").unlink()
         home.stratoswarm_ok("trigger", "swarmlet-offsite/offsite")
-        eventually(lambda: "has become empty" in home.ask("/v1/offsite")["failure"], "the run failing", 90)
+        eventually(lambda: "has become empty" in str(home.ask("/v1/problems")), "the run failing", 90)
 
         estate.destroy("box")
         home.coordinator.kill()

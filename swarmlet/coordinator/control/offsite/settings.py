@@ -30,16 +30,9 @@ from swarmlet.model.offsite import (
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import EMPTIED, NO_REPOSITORY, NOT_OPENED, PASSPHRASE, WRONG_PASSWORD
+from swarmlet.model.offsite_workload import MEANINGS, PASSPHRASE
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import WorkloadView
-
-_MEANINGS = {
-    NO_REPOSITORY: "there is no repository at that address any more",
-    WRONG_PASSWORD: "the password of the repository is wrong",
-    NOT_OPENED: "the repository does not answer, or refuses its keys",
-    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
-}
 
 
 async def status(context: Context) -> OffsiteView:
@@ -53,7 +46,7 @@ async def status(context: Context) -> OffsiteView:
         last_run(cluster, row, good=True),
     )
     node = copying_node(cluster, row)
-    failure = (_MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
+    failure = (MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
     if node is None or node.state is not NodeState.READY:
         failure = f"{node.name} is {node.state.in_words}" if node else "its node was removed"
     return OffsiteView(
