@@ -40,7 +40,8 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         counts = ((one.name, f" {one.running}/{one.wanted}") for one in problem.workloads if problem.nodes)
         hit = [name if is_late else name + count for name, count in counts]
         why = problem.detail or (hit and f"it affects {few(hit, 5)}") or "-"
-        dismissed, step = [problem.dismissed_by or "-"] * args.all, [problem.next_step or "-"] * wide
+        dismissed = [problem.dismissed_by or "-"] * args.all
+        step = [render.placed(problem.next_step) or "-"] if wide else []
         return [problem.problem_id, since, *dismissed, problem.summary, why, *step]
 
     def table(wide: bool) -> tuple[list[str], list[list[str]]]:

@@ -181,6 +181,15 @@ def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effe
     )
 
 
+_KEEP_EXITS = """
+    UPDATE assignment SET exits = (
+        SELECT exits FROM assignment AS lost
+        WHERE (lost.workload_id, lost.replica, lost.epoch) = (?2, ?3, ?4)
+        AND lost.state = 'lost' AND lost.version = assignment.version
+    ) WHERE assignment_id = ?1
+"""
+
+
 def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -> None:
     workload = queries.workload(db, place.workload_id)
     if workload is None or workload.stopping:
@@ -216,6 +225,8 @@ def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -
             place.version or workload.version,
         ),
     )
+    if newest:  # a crash loop does not end because its node has failed
+        db.execute(_KEEP_EXITS, (place.assignment_id, place.workload_id, place.replica, newest))
     effects.assignment(place.assignment_id, place.node_uid, desired=True)
 
 

@@ -96,6 +96,23 @@ async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, 
         assert await shown(client) == (["running"], [])
 
 
+async def test_a_crash_loop_stays_a_problem_when_its_node_fails(tmp_path, later) -> None:
+    async with cluster(tmp_path, "pi", "nas") as client:
+        state, (key,) = client.parts.cluster, await started(client, {**SERVICE, "name": "git"})
+        for restarts in (1, 2, 3):
+            later(600)
+            await observe(client, key, State.PREPARING, restarts=restarts, **EXITED)
+            await observe(client, key, State.RUNNING, restarts=restarts)
+        lost = state.assignments[key]
+        for node_state in (NodeState.SUSPECT, NodeState.DOWN):
+            await turn(client, [lost.node_uid], node_state)
+        await client.parts.until(lambda: state.latest(lost.workload_id)[0].epoch > lost.epoch)
+        await observe(client, state.latest(lost.workload_id)[0].assignment_id, State.RUNNING)
+        assert "git keeps restarting" in await summaries(client)
+        later(1900)
+        assert "git keeps restarting" not in await summaries(client)
+
+
 async def test_the_time_until_the_next_start_counts_down(tmp_path, later) -> None:
     exited = {"reason": "exit code 1; starts again in 76 s", "cause": Cause(CauseKind.EXITED, retry_s=76)}
     async with cluster(tmp_path) as client:
