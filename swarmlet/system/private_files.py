@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from pathlib import Path
+from typing import IO
 
 #: Above this number one flush of all disks is quicker than one for each file.
 _FEW_FILES = 32
@@ -40,6 +41,14 @@ def sync(path: str | Path) -> None:
         os.fsync(handle)
     finally:
         os.close(handle)
+
+
+def release_pages(file: IO[bytes]) -> None:
+    """Drop the cached pages that are on the disk, and begin to write the others, to shorten a sync."""
+    file.flush()
+    if hasattr(os, "posix_fadvise"):
+        with contextlib.suppress(OSError):
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def sync_tree(top: str | Path) -> None:

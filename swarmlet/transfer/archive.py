@@ -20,8 +20,8 @@ from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.digest import sha256
-from swarmlet.system import page_cache, portable
-from swarmlet.system.private_files import sync
+from swarmlet.system import portable
+from swarmlet.system.private_files import release_pages, sync
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree, digest_of
@@ -121,7 +121,7 @@ def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
 
 def _verify(file: IO[bytes], path: str, listing: Iterable[Tree | Entry]) -> None:
     """Read a new backup as a restore does, and compare each file with the checksums of its sender."""
-    page_cache.release(file)  # so that it comes from the disk, and not from memory
+    release_pages(file)  # so that it comes from the disk, and not from memory
     try:
         fault = _difference(check_archive(file, path), listing)
     except SwarmletError as failure:

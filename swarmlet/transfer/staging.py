@@ -15,7 +15,8 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import IO, Final
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.system import page_cache, portable
+from swarmlet.system import portable
+from swarmlet.system.private_files import release_pages
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, split
@@ -190,7 +191,7 @@ class Staging:
         writing, self._writing = self._writing, None
         if writing is not None:
             with writing:
-                page_cache.release(writing)
+                release_pages(writing)
 
     def discard(self) -> None:
         """Delete all files of the directory."""

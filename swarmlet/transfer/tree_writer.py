@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import IO, Final
 
-from swarmlet.system import page_cache
+from swarmlet.system.private_files import release_pages
 from swarmlet.transfer.holes import data_ranges
 from swarmlet.transfer.messages import Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
@@ -169,7 +169,7 @@ def _fill(file: IO[bytes], item: Item) -> None:
             written = file.write(rest[:left])
             rest, left = rest[written:], left - written
         if count % _CHUNKS_AT_A_TIME == 0:
-            page_cache.release(file)
+            release_pages(file)
     file.truncate(item.entry.size)
 
 
