@@ -20,14 +20,16 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.workload import Workload
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model.offsite import (
+    NO_SUCH_BACKUP,
     PASSWORD,
     REPOSITORY,
+    WRONG_PASSWORD,
     DownloadRequest,
     OffsiteRequest,
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import CONTENT, FILES, NO_SUCH_BACKUP, SSH_KEY, WRONG_PASSWORD
+from swarmlet.model.offsite_workload import CONTENT, FILES, SSH_KEY
 from swarmlet.model.text import printable
 from swarmlet.model.views import WorkloadView
 from swarmlet.transfer.backup_folder import BACKUP_NAME

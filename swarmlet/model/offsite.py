@@ -19,6 +19,15 @@ DEFAULT_KEEP: Final = "7d,4w,12m"
 KEEP_PATTERN: Final = r"\A(|all|[1-9][0-9]{0,3}[hdwmy](,[1-9][0-9]{0,3}[hdwmy]){0,4})\Z"
 #: The variables with the address and the password of the repository.
 REPOSITORY, PASSWORD = "RESTIC_REPOSITORY", "RESTIC_PASSWORD"
+#: Exit codes of restic, and three of our own.
+NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20, 21, 22
+#: What they mean for a run that makes a copy.
+MEANINGS: Final = {
+    NO_REPOSITORY: "there is no repository at that address any more",
+    WRONG_PASSWORD: "the password of the repository is wrong",
+    NOT_OPENED: "the repository does not answer, or refuses its keys",
+    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
+}
 
 
 class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):

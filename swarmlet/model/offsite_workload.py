@@ -7,7 +7,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.model.offsite import DEFAULT_KEEP, OFFSITE_APP, OffsiteRequest
+from swarmlet.model.offsite import (
+    DEFAULT_KEEP,
+    EMPTIED,
+    NO_REPOSITORY,
+    NO_SUCH_BACKUP,
+    NOT_OPENED,
+    OFFSITE_APP,
+    WRONG_PASSWORD,
+    OffsiteRequest,
+)
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import DAY_S, ContainerOptions, Folder, LogsPolicy, Mode, Volume
 from swarmlet.model.workload import Kind, WorkloadSpec
@@ -20,15 +29,6 @@ IMAGE: Final = "docker.io/restic/restic:0.18.1"
 PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
 #: The place of the lent folders in a container, and so in the repository.
 DATA: Final = "/data"
-#: Exit codes of restic, and three of our own.
-NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20, 21, 22
-#: What they mean for a run that makes a copy.
-MEANINGS: Final = {
-    NO_REPOSITORY: "there is no repository at that address any more",
-    WRONG_PASSWORD: "the password of the repository is wrong",
-    NOT_OPENED: "the repository does not answer, or refuses its keys",
-    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
-}
 #: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
 SSH_KEY: Final = "SSH_KEY_FILE"
 FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"

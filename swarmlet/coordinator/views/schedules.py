@@ -9,8 +9,7 @@ from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.cron import next_run, run_name
-from swarmlet.model.offsite import is_offsite
-from swarmlet.model.offsite_workload import MEANINGS
+from swarmlet.model.offsite import MEANINGS, is_offsite
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState

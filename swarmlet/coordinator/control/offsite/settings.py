@@ -22,6 +22,7 @@ from swarmlet.model import offsite_workload
 from swarmlet.model.backups import FetchRequest
 from swarmlet.model.membership import NodeState
 from swarmlet.model.offsite import (
+    MEANINGS,
     OFFSITE_APP,
     PASSWORD,
     REPOSITORY,
@@ -30,7 +31,7 @@ from swarmlet.model.offsite import (
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import MEANINGS, PASSPHRASE
+from swarmlet.model.offsite_workload import PASSPHRASE
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.views import WorkloadView
 
