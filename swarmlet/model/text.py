@@ -38,6 +38,12 @@ def one_line(text: str) -> str:
     return plain(text).replace("\n", "?")
 
 
+def program_name(word: str) -> str:
+    """Return a program's name for messages. Users put whole command lines there, passwords included."""
+    first, *rest = word.split(maxsplit=1) or [word]
+    return f"{first} ..." if rest else word
+
+
 def _replacement(character: str) -> str:
     return f"\\x{ord(character) - 0xDC00:02x}" if "\udc80" <= character <= "\udcff" else "?"
 

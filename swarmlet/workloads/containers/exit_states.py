@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.text import printable
+from swarmlet.model.text import printable, program_name
 from swarmlet.workloads.containers.identity import ENDED
 from swarmlet.workloads.exit_reasons import Exit, Hint, from_shell_code
 from swarmlet.workloads.hints import what_lacks
@@ -88,7 +88,11 @@ class Program(NamedTuple):
     def fault(self, code: str, **fields: str) -> SwarmletError:
         """Return an error about the program, which lies in the image and not on the node."""
         return error(
-            code, command=self.command, node=self.node, location=f"in the image {self.image}", **fields
+            code,
+            command=program_name(self.command),
+            node=self.node,
+            location=f"in the image {self.image}",
+            **fields,
         )
 
 
@@ -124,7 +128,9 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
     if missing:
         return program.fault(Code.COMMAND_NOT_FOUND)
     if unknown:
-        return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {UNKNOWN_FORM}")
+        return program.fault(
+            Code.COMMAND_FORBIDDEN, detail=f"{program_name(program.command)}: {UNKNOWN_FORM}"
+        )
     if "permission denied" in lower:
         return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {_DENIED}")
     return None

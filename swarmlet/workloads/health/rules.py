@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.spec import HealthCheck
-from swarmlet.model.text import printable
+from swarmlet.model.text import printable, program_name
 from swarmlet.workloads.exit_reasons import Exit, describe
 
 #: The first pause while a replica starts, in seconds. Later pauses are a fraction of the time since its
@@ -87,7 +87,7 @@ def _is_starting(check: HealthCheck, health: Health, now: float) -> bool:
 def asked(check: HealthCheck, port: int | None) -> str:
     """Return a description of the check."""
     if check.command:
-        return printable(check.command[0], _SHOWN)
+        return printable(program_name(check.command[0]), _SHOWN)
     if check.grpc:
         return f"gRPC check of {printable(check.service or 'the server', _SHOWN)}"
     return f"port {port}" if check.http is None else f"GET {printable(check.http, _SHOWN)}"

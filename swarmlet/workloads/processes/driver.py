@@ -20,6 +20,7 @@ from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.link.metadata_block import bar, can_bar
 from swarmlet.model.spec import File, Network
+from swarmlet.model.text import program_name
 from swarmlet.model.workload import Assignment, OnPartition, Resources
 from swarmlet.system.capabilities import lack_of
 from swarmlet.workers import Workers
@@ -320,7 +321,7 @@ class ProcessDriver:
 
     def _explained(self, failure: _native.NativeError, command: list[str]) -> SwarmletError:
         kind, detail = failure.args
-        return from_native(kind, detail, command=command[0], node=self._node.name)
+        return from_native(kind, detail, command=program_name(command[0]), node=self._node.name)
 
     async def adopt(self, job: Job, buffer: LogBuffer) -> Run | None:  # noqa: ARG002 - the protocol's parameters
         """Return ``None``: no process outlives its agent."""

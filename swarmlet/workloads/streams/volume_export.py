@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import ExportTarget, Owner, Passes
-from swarmlet.model.text import printable
+from swarmlet.model.text import printable, program_name
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import Tree
@@ -160,7 +160,7 @@ class Exporter:
             if problem:
                 shown = command[2] if command[1:2] == ("-c",) and command[2:] else command[0]
                 raise error(
-                    Code.BACKUP_COMMAND_FAILED, command=printable(" ".join(shown.split()), 80), detail=problem
+                    Code.BACKUP_COMMAND_FAILED, command=printable(program_name(shown), 80), detail=problem
                 )
 
     async def _send_last(self, export: _Export, volumes: Sequence[_Volume]) -> None:

@@ -13,6 +13,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet.errors import Code
+from swarmlet.model.spec import HealthCheck
+from swarmlet.workloads.containers.exit_states import Program
+from swarmlet.workloads.health.rules import asked
 from swarmlet.workloads.redaction import passwords_in_command, redacted
 
 PASSWORD = 'p@ss/w"rd 77!'
@@ -104,3 +108,9 @@ def test_what_reads_like_a_password_is_hidden_although_it_is_in_no_variable(line
 )
 def test_a_password_in_the_command_is_found(command: list[str]) -> None:
     assert set(passwords_in_command(command)) == {"hunter2"}
+
+
+def test_a_command_line_in_the_place_of_a_program_is_not_quoted() -> None:
+    line = "mysqladmin ping -phunter2"
+    assert asked(HealthCheck(command=(line,)), None) == "mysqladmin ..."
+    assert "the command mysqladmin ... does not" in Program(line, "img").fault(Code.COMMAND_NOT_FOUND).what
