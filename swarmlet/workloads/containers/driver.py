@@ -18,6 +18,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
+from swarmlet.model.text import program_name
 from swarmlet.model.workload import Assignment, OnPartition, host_ports
 from swarmlet.workloads.containers import exit_states, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
@@ -339,7 +340,7 @@ class ContainerDriver:
         self, assignment: Assignment, image: Image | None, facts: features.EngineFeatures, *, lacks_root: bool
     ) -> exit_states.Program:
         name = assignment.spec.image or ""
-        command = assignment.spec.command[0] if assignment.spec.command else f"of {name}"
+        command = program_name(assignment.spec.command[0]) if assignment.spec.command else f"of {name}"
         made_for = "" if image is None else image.made_for
         return exit_states.Program(
             command, self._node.name, name, made_for, facts.processor, lacks_root, facts.kernel

@@ -88,11 +88,7 @@ class Program(NamedTuple):
     def fault(self, code: str, **fields: str) -> SwarmletError:
         """Return an error about the program, which lies in the image and not on the node."""
         return error(
-            code,
-            command=program_name(self.command),
-            node=self.node,
-            location=f"in the image {self.image}",
-            **fields,
+            code, command=self.command, node=self.node, location=f"in the image {self.image}", **fields
         )
 
 
@@ -128,9 +124,7 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
     if missing:
         return program.fault(Code.COMMAND_NOT_FOUND)
     if unknown:
-        return program.fault(
-            Code.COMMAND_FORBIDDEN, detail=f"{program_name(program.command)}: {UNKNOWN_FORM}"
-        )
+        return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {UNKNOWN_FORM}")
     if "permission denied" in lower:
         return program.fault(Code.COMMAND_FORBIDDEN, detail=f"{program.command}: {_DENIED}")
     return None
@@ -184,7 +178,7 @@ def unstarted(output: bytes, program: Program) -> SwarmletError | None:
     text = output.decode(errors="replace").removesuffix("\n")
     for pattern in _NEVER_RAN:
         if match := pattern.fullmatch(text):
-            command = match.groupdict().get("program") or program.command
+            command = program_name(match.groupdict().get("program") or "") or program.command
             return why_unstarted(f"exec: {match['why']}", program._replace(command=command))
     return None
 

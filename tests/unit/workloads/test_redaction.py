@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from swarmlet.errors import Code
 from swarmlet.model.spec import HealthCheck
-from swarmlet.workloads.containers.exit_states import Program
+from swarmlet.workloads.containers.exit_states import Program, unstarted
 from swarmlet.workloads.health.rules import asked
 from swarmlet.workloads.redaction import passwords_in_command, redacted
 
@@ -113,4 +113,7 @@ def test_a_password_in_the_command_is_found(command: list[str]) -> None:
 def test_a_command_line_in_the_place_of_a_program_is_not_quoted() -> None:
     line = "mysqladmin ping -phunter2"
     assert asked(HealthCheck(command=(line,)), None) == "mysqladmin ..."
-    assert "the command mysqladmin ... does not" in Program(line, "img").fault(Code.COMMAND_NOT_FOUND).what
+    of_image = Program("of img:1", "pi")
+    said = f"[FATAL tini (7)] exec {line} failed: No such file or directory\n".encode()
+    assert "the command mysqladmin ... does not" in unstarted(said, of_image).what
+    assert "the command of img:1 does not" in of_image.fault(Code.COMMAND_NOT_FOUND).what
