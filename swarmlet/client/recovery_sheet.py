@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from swarmlet.model.backup_layout import CLUSTER
 from swarmlet.model.offsite import OffsiteRequest
 from swarmlet.model.offsite_workload import CONTENT, DATA, SSH_KEY, SSH_OPTIONS, file_lines
+from swarmlet.model.text import one_line
 
 _PASSPHRASE: Final = "CLUSTER_PASSPHRASE"  # noqa: S105 - a name
 _VARIABLES, _END = "# The passwords and keys:\n", "# End of the passwords and keys.\n"
@@ -73,17 +74,17 @@ class Keys(NamedTuple):
 
 def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRequest) -> str:
     """Return the text of the sheet."""
-    folders = dict.fromkeys(map(_one_line, (settings.folder, *settings.also)))
+    folders = dict.fromkeys(map(one_line, (settings.folder, *settings.also)))
     text = _INSTRUCTIONS.format(
-        name=_one_line(cluster_name),
+        name=one_line(cluster_name),
         downloads="\n".join(
             f"#      restic restore latest:{DATA}/{one} --host {cluster_id} --target {one}" for one in folders
         ),
-        folder=_one_line(settings.folder),
+        folder=one_line(settings.folder),
         cluster=CLUSTER,
         passphrase=_PASSPHRASE,
         shared=",".join(f"{one}=$PWD/{one}" for one in folders),
-        options=_one_line(shlex.join(_options(settings))),
+        options=one_line(shlex.join(_options(settings))),
     )
     lines = [f"export {one}={shlex.quote(value)}\n" for one, value in keys.variables.items()]
     text += "".join((_VARIABLES, *lines, f"{_PASSPHRASE}={shlex.quote(keys.passphrase)}\n", _END))
@@ -91,10 +92,6 @@ def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRe
     if SSH_KEY + CONTENT in keys.variables:
         text += f'restic() {{ command restic -o "sftp.args={SSH_OPTIONS}" "$@"; }}\n'
     return text
-
-
-def _one_line(text: str) -> str:
-    return " ".join(text.split())
 
 
 def _options(settings: OffsiteRequest) -> Iterator[str]:

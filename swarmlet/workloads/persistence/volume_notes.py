@@ -80,12 +80,10 @@ class Notes:
             OSError: The data directory cannot be written.
         """
         for one in volumes:
-            self._apart.parent.mkdir(mode=0o700, exist_ok=True)
-            self._apart.mkdir(exist_ok=True)
             about = About(
                 one.used_ms, backed_up_ms=one.backed_up_ms, verified=one.verified or None, expected=True
             )
-            _replace(self._apart / directory_name(one.key), msgspec.json.encode(about), sync=True)
+            self._replace_apart(one.key, about, sync=True)
 
     def deployed(self, key: Key) -> bytes:
         """Return the note of a volume that follows a folder (``resources/folder_merge.py``), if any."""
@@ -106,9 +104,12 @@ class Notes:
 
     def _write_apart(self, key: Key, about: About) -> None:
         with contextlib.suppress(OSError):  # a full disk must not stop a replica that has its volume
-            self._apart.parent.mkdir(mode=0o700, exist_ok=True)
-            self._apart.mkdir(exist_ok=True)
-            _replace(self._apart / directory_name(key), msgspec.json.encode(about), sync=False)
+            self._replace_apart(key, about, sync=False)
+
+    def _replace_apart(self, key: Key, about: About, *, sync: bool) -> None:
+        self._apart.parent.mkdir(mode=0o700, exist_ok=True)
+        self._apart.mkdir(exist_ok=True)
+        _replace(self._apart / directory_name(key), msgspec.json.encode(about), sync=sync)
 
 
 def volumes_root(data_dir: str | Path, cluster_id: str) -> Path:
