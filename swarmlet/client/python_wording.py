@@ -22,6 +22,7 @@ _WORD: Final = r"'?((?<=')[^']*|[^\s',;]+)'?"
 #: Phrases and their replacements, which apply in this order.
 _PHRASES: Final = (
     (r"stratoswarm run -- sh -c ('.*')", r'run(["sh", "-c", \1])'),
+    (r"stratoswarm run (\S+) -- sh -c ('.*')", r'run(["sh", "-c", \2], image="\1")'),
     (r"stratoswarm run --file FILE IMAGE", "run(image=IMAGE, files=[FILE])"),
     (r"stratoswarm deploy (FILE|FOLDER)\b", r"deploy(\1)"),
     (r"stratoswarm deploy --pull --every night", 'deploy(FILE, pull=True, every="night")'),

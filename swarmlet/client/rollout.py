@@ -148,8 +148,8 @@ def _warn_of_mixed_versions(api: Api, results: Sequence[Ended], reporter: Report
     updates = (one.told for one in results if one.failure is None and one.told.change is Change.UPDATE)
     if new := [one.name for one in updates if api.workloads.get(one.workload_id).version == one.version]:
         reporter.warn(
-            f"{few(new, 8)} stayed new, since that update is through without {failed[0].item.name}"
-            f" (back: stratoswarm update revert {new[0]})"
+            f"{failed[0].item.name} failed, but the update of {few(new, 8)} succeeded and was not rolled"
+            f" back. To roll it back, run  stratoswarm update revert {new[0]}"
         )
 
 

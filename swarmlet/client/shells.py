@@ -11,11 +11,11 @@ _SHELLS: Final = frozenset({"ash", "bash", "busybox", "dash", "ksh", "sh", "zsh"
 _VARIABLE: Final = r"\$(?:(\w+)|\{(\w+)\})"
 
 
-def in_a_shell(command: Sequence[str]) -> str:
+def in_a_shell(command: Sequence[str], image: str = "") -> str:
     """Return the command that runs a whole command line given as one word, as in ``-- "echo hello"``."""
     if len(command) != 1 or not re.search(r"\S\s", command[0]) or command[0].startswith(("/", ".")):
         return ""
-    return f"stratoswarm run -- sh -c {shlex.quote(command[0])}"
+    return shlex.join(["stratoswarm", "run", *filter(None, [image]), "--", "sh", "-c", command[0]])
 
 
 def unreplaced(command: Sequence[str], env: Container[str]) -> str:

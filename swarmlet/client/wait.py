@@ -234,7 +234,9 @@ def not_started(item: WorkloadView) -> SwarmletError | None:
         code = cause_of(replica).code
         entry = CATALOGUE.get(code)
         if replica.exit_code is None and entry is not None and issubclass(entry.kind, WorkError):
-            shell = in_a_shell(item.spec.command) if code == Code.COMMAND_NOT_FOUND else ""
+            shell = (
+                in_a_shell(item.spec.command, item.spec.image or "") if code == Code.COMMAND_NOT_FOUND else ""
+            )
             hint = shell or _next_of(entry, replica)
             return error(Code.NOT_STARTED, workload=item.name, reason=replica.reason, hint=hint)
     return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from asyncio import Future
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import msgspec
@@ -233,6 +233,16 @@ class Run(Protocol):
     async def kill(self) -> None:
         """Kill all processes of the replica; never raises, they may be gone."""
         ...
+
+
+class Replicas(Hashable, Protocol):
+    """The replicas of this node, for code that runs commands in them or pauses them."""
+
+    def runs(self) -> Mapping[str, Run]:
+        """Return the running replicas by their assignments' ids."""
+
+    async def without_secrets(self, assignment_id: str, printed: str, command: Sequence[str]) -> str:
+        """Return what a command has printed in a replica, without the secrets of either."""
 
 
 class Driver(Protocol):

@@ -12,7 +12,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, error
 from swarmlet.model.gpus import Card
 from swarmlet.model.workload import Kind
-from swarmlet.workloads.driver_protocol import Driver, Run, Settings
+from swarmlet.workloads.driver_protocol import Driver, Replicas, Settings
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.volume_notes import volumes_root
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from swarmlet.workloads.results.store import Results
     from swarmlet.workloads.streams.transfers import Transfers
 
-Runs = Callable[[], Mapping[str, Run]]
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
 
@@ -49,7 +48,7 @@ def _no_fetcher() -> Fetcher:
     raise error(Code.ENGINE_MISSING, detail="this node runs no containers")
 
 
-def _no_transfers(_runs: Runs) -> Transfers:
+def _no_transfers(_replicas: Replicas) -> Transfers:
     raise error(Code.TRANSFER_FAILED, detail="this node keeps no volumes")
 
 
@@ -95,7 +94,7 @@ class Drivers:
         #: Returns what fetches images on request.
         self.fetcher: Callable[[], Fetcher] = _no_fetcher
         #: Returns what copies volumes, for a function that returns the running replicas.
-        self.transfers: Callable[[Runs], Transfers] = _no_transfers
+        self.transfers: Callable[[Replicas], Transfers] = _no_transfers
         #: Returns the store of the outputs of ended tasks.
         self.results: Callable[[], Results] = _no_results
         #: Returns the container engine, which it connects to when first used.
@@ -148,7 +147,7 @@ class Drivers:
             return Fetcher(engine(), node, deliveries(), secrets.login)
 
         @cache
-        def transfers(runs: Runs) -> Transfers:
+        def transfers(replicas: Replicas) -> Transfers:
             from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies  # noqa: PLC0415 - rarely needed
             from swarmlet.workloads.streams.transfers import Transfers  # noqa: PLC0415 - as above
 
@@ -156,7 +155,7 @@ class Drivers:
                 drivers[Kind.CONTAINER]  # closes the engine in the end
                 return VolumeCopies(engine(), engine_volumes())
 
-            return Transfers(settings, volumes, copies, runs, lambda: sum(work.usage().values()))
+            return Transfers(settings, volumes, copies, replicas, lambda: sum(work.usage().values()))
 
         def containers() -> Driver:
             from swarmlet.workloads.containers.driver import ContainerDriver  # noqa: PLC0415 - only for containers

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Any
@@ -248,7 +248,7 @@ class Runner:
         if isinstance(target, ImageTarget):
             return self._drivers.fetcher().serve(target)
         if isinstance(target, TransferTarget):
-            return self._drivers.transfers(self.runs).serve(target)
+            return self._drivers.transfers(self).serve(target)
         if isinstance(target, OutputsTarget):
             from swarmlet.workloads.results import sender  # noqa: PLC0415 - most agents are never asked
 
@@ -263,6 +263,13 @@ class Runner:
         """Return the running replicas by their assignments' ids."""
         activities = self._activities.items()
         return {key.assignment_id: activity.run for key, activity in activities if activity.run is not None}
+
+    async def without_secrets(self, assignment_id: str, printed: str, command: Sequence[str]) -> str:
+        """Return what a command has printed in a replica, without the secrets of either."""
+        for key, activity in self._activities.items():
+            if key.assignment_id == assignment_id:
+                return await self._redacted(activity, printed, command)
+        return HIDDEN
 
     def job(self, assignment: Assignment, step: int = 0) -> Job:
         """Return an assignment, or one of its steps, with its limits on this node."""
@@ -361,8 +368,8 @@ class Runner:
             return outcome
         return outcome._replace(hint=Hint(text.replace(quoted, await self._redacted(activity, quoted))))
 
-    async def _redacted(self, activity: _Activity, printed: str) -> str:
-        """Return what a replica has printed, without its secrets and the values of its variables."""
+    async def _redacted(self, activity: _Activity, printed: str, command: Sequence[str] = ()) -> str:
+        """Return what a replica or a command in it has printed, without secrets and values of variables."""
         from swarmlet.workloads.redaction import passwords_in_command, redacted  # noqa: PLC0415 - rare
 
         provider = self._drivers.secrets if activity.spec.secrets else None
@@ -370,7 +377,8 @@ class Runner:
             secrets = await provider.values(self.job(activity.assignment)) if provider else []
         except (SwarmletError, NotYetError, OSError):
             return HIDDEN
-        values = [*all_env(activity.spec).values(), *passwords_in_command(activity.spec.command)]
+        passwords = passwords_in_command((*activity.spec.command, *command))
+        values = [*all_env(activity.spec).values(), *passwords]
         return await asyncio.to_thread(redacted, printed, secrets, values)
 
     async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run) -> None:
@@ -454,7 +462,7 @@ class Runner:
         note, cause = _note_of(activity.run, is_checked=True)
 
         async def fails(event: type[ev.Unhealthy | ev.GivenUp], reason: str, output: str) -> None:
-            output = output and await self._redacted(activity, output)
+            output = output and await self._redacted(activity, output, check.command)
             self._feed(key, event(attempt, *rules.with_output(reason, output)))
 
         activity.check = self._spawn(

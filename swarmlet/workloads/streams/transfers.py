@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
 
 import msgspec
@@ -39,7 +39,7 @@ from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.staging import staging
 from swarmlet.transfer.threads import in_thread
 from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
-from swarmlet.workloads.driver_protocol import Run, Settings
+from swarmlet.workloads.driver_protocol import Replicas, Settings
 from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.volumes import Volumes
@@ -56,15 +56,15 @@ class Transfers:
         settings: Settings,
         volumes: Volumes,
         copies: Callable[[], VolumeCopies],
-        runs: Callable[[], Mapping[str, Run]],
+        replicas: Replicas,
         used: Callable[[], int],
     ) -> None:
-        """Copy ``volumes``; ``runs`` returns the running replicas, ``used`` the bytes that all work takes."""
+        """Copy ``volumes``; ``used`` returns the bytes that all work takes."""
         self._settings = settings
         self._volumes = volumes
         self._used = used
-        self._exporter = Exporter(volumes, copies, runs, settings.data_dir)
-        self._installer = Installer(volumes, copies, runs)
+        self._exporter = Exporter(volumes, copies, replicas, settings.data_dir)
+        self._installer = Installer(volumes, copies, replicas.runs)
         self._reader = folder_backups.BackupReader()
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}

@@ -26,8 +26,8 @@ from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_reader import ChangedError, Stamp, directory_items
 from swarmlet.workloads.containers.storage.volume_copies import Pass, VolumeCopies
-from swarmlet.workloads.driver_protocol import Run
-from swarmlet.workloads.exit_reasons import Exit, describe
+from swarmlet.workloads.driver_protocol import Replicas, Run
+from swarmlet.workloads.exit_reasons import describe
 from swarmlet.workloads.logs.output import LogBuffer
 from swarmlet.workloads.resources.volumes import Volumes
 from swarmlet.workloads.streams.folder_notes import with_note
@@ -60,13 +60,13 @@ class Exporter:
         self,
         volumes: Volumes,
         copies: Callable[[], VolumeCopies],
-        runs: Callable[[], Mapping[str, Run]],
+        replicas: Replicas,
         folder: str,
     ) -> None:
-        """Export ``volumes``; ``runs`` returns the running replicas, and ``folder`` takes changes."""
+        """Export ``volumes``; ``folder`` takes the changes that are made during an export."""
         self._volumes = volumes
         self._copies = copies
-        self._runs = runs
+        self._replicas = replicas
         self._folder = folder
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         #: The chunks of the files that an export sent ahead, for its last pass.
@@ -145,16 +145,13 @@ class Exporter:
 
     def _users(self, volumes: Sequence[_Volume]) -> list[Run]:
         ids = {user for volume in volumes for user in self._volumes.users(volume.key)}
-        return [run for assignment_id, run in self._runs().items() if assignment_id in ids]
+        return [run for assignment_id, run in self._replicas.runs().items() if assignment_id in ids]
 
     async def _run_commands(self, commands: Mapping[str, tuple[str, ...]]) -> None:
         for assignment_id, command in commands.items():
-            run, output = self._runs().get(assignment_id), LogBuffer(_OUTPUT_BYTES)
             try:
                 async with asyncio.timeout(_COMMAND_S):
-                    problem = "could not run: its replica has ended"
-                    if run is not None:
-                        problem = _command_wrong(await run.try_inside(command, output), output.data())
+                    problem = await self._run_command(assignment_id, command)
             except TimeoutError:
                 problem = f"did not end within {_COMMAND_S // 3600} hours"
             if problem:
@@ -162,6 +159,20 @@ class Exporter:
                 raise error(
                     Code.BACKUP_COMMAND_FAILED, command=printable(program_name(shown), 80), detail=problem
                 )
+
+    async def _run_command(self, assignment_id: str, command: tuple[str, ...]) -> str:
+        """Run a command in a replica; return its problem with its last lines, or nothing if it succeeds."""
+        run, output = self._replicas.runs().get(assignment_id), LogBuffer(_OUTPUT_BYTES)
+        if run is None:
+            return "could not run: its replica has ended"
+        outcome = await run.try_inside(command, output)
+        if outcome.success:
+            return ""
+        printed = output.data().decode(errors="replace")
+        if output.start:  # the first line is cut off, and may begin with the end of a secret
+            printed = printed.partition("\n")[2]
+        shown = _last_lines(await self._replicas.without_secrets(assignment_id, printed, command))
+        return f"ended with {describe(outcome)}{shown and ': '}{shown}"
 
     async def _send_last(self, export: _Export, volumes: Sequence[_Volume]) -> None:
         """Send the trees; if replicas use them, pause these for as long as the disk needs."""
@@ -190,13 +201,9 @@ class Exporter:
             raise error(Code.TRANSFER_FAILED, detail="a replica began or ended while its volumes were read")
 
 
-def _command_wrong(outcome: Exit, output: bytes) -> str:
-    """Return the problem of an ended command, with its last lines of output; empty with exit code 0."""
-    if outcome.success:
-        return ""
-    lines = filter(None, map(str.strip, output.decode(errors="replace").splitlines()))
-    shown = " | ".join([printable(line, _SHOWN) for line in lines][-_SHOWN_LINES:])
-    return f"ended with {describe(outcome)}{shown and ': '}{shown}"
+def _last_lines(printed: str) -> str:
+    lines = filter(None, map(str.strip, printed.splitlines()))
+    return " | ".join([printable(line, _SHOWN) for line in lines][-_SHOWN_LINES:])
 
 
 class _Export:

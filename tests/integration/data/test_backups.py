@@ -150,13 +150,12 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     assert "0 of 1 run" not in restored.stderr.splitlines()[-1]
     says(world, "db", "found a sesame hello")
 
-    file.write_text(
-        file.read_text().replace("echo dumped > data/dump &&", "echo no login; echo see above; exit 3;")
-    )
+    failing = "echo no login for $WORD; echo see above; f() { echo $2; }; f --password tiger-lily; exit 3;"
+    file.write_text(file.read_text().replace("echo dumped > data/dump &&", failing))
     world.stratoswarm_ok("deploy", str(file))
     failed = world.stratoswarm(*backup)
     assert "SWL-575" in failed.stderr
-    assert "no login | see above" in failed.stderr
+    assert "no login for (sealed) | see above | (sealed)" in failed.stderr
     assert "x-backup: command" in failed.stderr
     assert sorted(folder.glob("*.tar")) == kept
 

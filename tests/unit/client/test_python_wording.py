@@ -15,6 +15,7 @@ from swarmlet.errors import Code, UsageError, error
     [
         (error(Code.NAME_TAKEN, name="web").next, "choose another name=, or  stratoswarm stop web"),
         (in_a_shell(["echo hi"]), """run(["sh", "-c", 'echo hi'])"""),
+        (in_a_shell(["echo hi"], "box:1"), """run(["sh", "-c", 'echo hi'], image="box:1")"""),
         ("stratoswarm deploy a.yaml --prune --without ipc,pid  leaves", 'without="ipc,pid"  leaves'),
         ("at most --cpu 1.5 --memory 900m;  or", 'at most resources={"cpu": 1.5, "memory": "900m"};  or'),
         ("stratoswarm ps --all  or  --constraint a==b", 'stratoswarm ps --all  or  constraints=["a==b"]'),
