@@ -13,7 +13,7 @@ use swarmlet_core::Uid;
 
 use crate::ending::{Ending, FirstBytes};
 use crate::event::Event;
-use crate::limits::{URGENT_BYTES, WRITE_BATCH};
+use crate::limits::{FAST_AFTER, FAST_WRITE_BATCH, URGENT_BYTES, WRITE_BATCH};
 use crate::outbox::{Lane, Outbox};
 
 /// The phase of a connection.
@@ -105,6 +105,8 @@ pub(crate) struct Conn {
     pub ending: Option<Ending>,
     /// The time of the connection's only valid timer.
     pub timer: Option<Millis>,
+    /// Bytes that were written since the socket last blocked.
+    unblocked: usize,
     urgent: Vec<u8>,
     words: Outgoing,
     data: Outgoing,
@@ -123,9 +125,11 @@ impl Outgoing {
     }
 
     /// Returns the next whole frames that make up a batch; empty when there are none.
-    fn batch(&self) -> &[u8] {
+    fn batch(&self, size: usize) -> &[u8] {
         let waiting = self.bytes.get(self.written..).unwrap_or_default();
-        waiting.get(..whole_frames(waiting)).unwrap_or_default()
+        waiting
+            .get(..whole_frames(waiting, size))
+            .unwrap_or_default()
     }
 
     fn advance(&mut self, count: usize) {
@@ -197,6 +201,7 @@ impl Conn {
             queued: false,
             ending: None,
             timer: None,
+            unblocked: 0,
             urgent: Vec::new(),
             words: Outgoing::default(),
             data: Outgoing::default(),
@@ -244,9 +249,13 @@ impl Conn {
             while self.tls.wants_write() {
                 match self.tls.write_tls(&mut Sender(&mut self.socket)) {
                     Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                    Ok(count) => *bytes += count as u64,
+                    Ok(count) => {
+                        *bytes += count as u64;
+                        self.unblocked = self.unblocked.saturating_add(count);
+                    }
                     Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
-                        return Ok(Flushed::Blocked)
+                        self.unblocked = 0;
+                        return Ok(Flushed::Blocked);
                     }
                     Err(cause) if cause.kind() == io::ErrorKind::Interrupted => {}
                     Err(cause) => return Err(cause),
@@ -270,11 +279,16 @@ impl Conn {
             self.urgent.clear();
             return Ok(true);
         }
+        let size = if self.unblocked < FAST_AFTER {
+            WRITE_BATCH
+        } else {
+            FAST_WRITE_BATCH
+        };
         for (lane, queue) in [(Lane::Words, &mut self.words), (Lane::Data, &mut self.data)] {
             if queue.left() == 0 {
                 queue.bytes = self.outbox.take(lane);
             }
-            let batch = queue.batch();
+            let batch = queue.batch(size);
             if !batch.is_empty() {
                 self.tls.writer().write_all(batch)?;
                 let count = batch.len();
@@ -286,11 +300,11 @@ impl Conn {
     }
 }
 
-/// Returns the length of the first whole frames of `bytes` that make up a batch: an urgent frame goes between two
+/// Returns the length of the first whole frames of `bytes` that make up a batch of `size`: an urgent frame goes between two
 /// frames, never into one.
-pub(crate) fn whole_frames(bytes: &[u8]) -> usize {
+pub(crate) fn whole_frames(bytes: &[u8], size: usize) -> usize {
     let mut end = 0;
-    while end < WRITE_BATCH {
+    while end < size {
         let Some(length) = bytes.get(end..).and_then(<[u8]>::first_chunk::<4>) else {
             break;
         };

@@ -34,7 +34,11 @@ pub const READ_BUFFER: usize = 64 * 1024;
 /// Bytes of plaintext taken from TLS at once.
 pub const PLAIN_BUFFER: usize = 16 * 1024;
 /// Bytes of frames handed to TLS at once.
-pub const WRITE_BATCH: usize = 16 * 1024;
+pub const WRITE_BATCH: usize = 16 * 1024 - 64;
+/// The same on a fast line, whose socket has taken [`FAST_AFTER`] bytes without blocking.
+pub const FAST_WRITE_BATCH: usize = 4 * WRITE_BATCH;
+/// See [`FAST_WRITE_BATCH`].
+pub const FAST_AFTER: usize = 256 * 1024;
 /// Unsent bytes that the kernel may buffer for a connection (`TCP_NOTSENT_LOWAT`).
 pub const UNSENT_BYTES: u32 = 32 * 1024;
 /// Silence after which TCP probes a connection, unless its heartbeats are rarer.

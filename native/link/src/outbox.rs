@@ -10,6 +10,8 @@ pub const HIGH_WATER: usize = 256 * 1024;
 pub const BULK_WATER: usize = 128 * 1024;
 /// Longer control messages count as bulk, such as parts of a snapshot.
 const SHORT: usize = 40_000;
+/// After a frame of data with more bytes, further ones are likely to follow.
+const LARGE: usize = 16_000;
 /// A full lane accepts frames again when this many bytes are left.
 const LOW_WATER: usize = 64 * 1024;
 
@@ -97,6 +99,12 @@ impl Outbox {
             queue.blocked = true;
             return Ok(Push::Full);
         }
+        if kind == Kind::Data && payload.len() > LARGE && queue.pending.is_empty() {
+            queue
+                .pending
+                .reserve((most - waiting) / (frame::HEADER + payload.len()) * payload.len());
+            // growing would copy the frames again and again
+        }
         let stream = if follows { 0 } else { stream };
         frame::encode(kind, stream, payload, &mut queue.pending)?;
         Ok(if std::mem::replace(&mut inner.told, true) {
@@ -104,6 +112,12 @@ impl Outbox {
         } else {
             Push::Wake
         })
+    }
+
+    /// Returns the bytes that the data of streams may still take, with the headers of their frames.
+    pub fn room_for_data(&self) -> usize {
+        let inner = self.lock();
+        BULK_WATER.saturating_sub(inner.data.pending.len() + inner.data.in_flight)
     }
 
     /// Removes and returns all frames of a lane.

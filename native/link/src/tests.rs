@@ -12,6 +12,7 @@ use crate::conn::whole_frames;
 use crate::ending::{handshake_failed, seconds, session_failed, FirstBytes};
 use crate::event::{Event, EventQueue};
 use crate::keepers::{Due, Keepers};
+use crate::limits::WRITE_BATCH;
 use crate::listener::{group, Entry, Places};
 use crate::outbox::{Lane, Outbox, Push, BULK_WATER, HIGH_WATER};
 use crate::timers::Timers;
@@ -143,11 +144,11 @@ fn a_batch_ends_between_two_frames() {
     for length in [10, 16_000, 500, 60_000] {
         swarmlet_core::frame::encode(Kind::Data, 1, &vec![0; length], &mut wire).unwrap();
     }
-    let first = whole_frames(&wire);
+    let first = whole_frames(&wire, WRITE_BATCH);
     assert_eq!(first, 3 * HEADER + 10 + 16_000 + 500);
     let rest = wire.get(first..).unwrap();
-    assert_eq!(whole_frames(rest), HEADER + 60_000);
-    assert_eq!(whole_frames(&[]), 0);
+    assert_eq!(whole_frames(rest, WRITE_BATCH), HEADER + 60_000);
+    assert_eq!(whole_frames(&[], WRITE_BATCH), 0);
 }
 
 #[test]

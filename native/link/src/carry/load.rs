@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
-use swarmlet_core::frame::Kind;
+use swarmlet_core::frame::{Kind, HEADER};
 
 use super::inbox::Inbox;
 use super::window::Window;
@@ -20,10 +20,13 @@ use crate::outbox::Outbox;
 use crate::shared::Shared;
 use crate::socket_end::{end_output, is_peer_broken, mark_broken, reset_on_close};
 
-/// Bytes of one frame: control messages pass between two frames.
-pub(super) const CHUNK: usize = 16 * 1024;
+/// Bytes of one frame, which with its header fills one TLS record. Control messages pass between two frames.
+const CHUNK: usize = 16 * 1024 - HEADER;
+/// The most bytes of one read, and the most frames of one write.
+pub(super) const READ_BYTES: usize = 7 * CHUNK;
+const WRITE_FRAMES: usize = 16;
 /// Reads or writes before other streams have their turn.
-const TURNS: usize = 16;
+const TURNS: usize = 4;
 
 /// A descriptor that is read or written only while that does not block.
 #[derive(Debug)]
@@ -69,6 +72,32 @@ struct Sink {
     is_last: bool,
     /// It is a connection whose reader gets a reset, since the peer's source has not ended.
     is_partial: bool,
+}
+
+impl Sink {
+    /// Writes the first items of the queue with one call, and removes what was written.
+    fn write(&mut self) -> io::Result<usize> {
+        let mut parts = [IoSlice::new(&[]); WRITE_FRAMES];
+        let mut skipped = self.at;
+        for (part, item) in parts.iter_mut().zip(&self.queue) {
+            *part = IoSlice::new(item.get(std::mem::take(&mut skipped)..).unwrap_or_default());
+        }
+        let count = match parts.get(..self.queue.len()).unwrap_or(&parts) {
+            [part] => (&*self.end.file).write(part)?,
+            parts => (&*self.end.file).write_vectored(parts)?,
+        };
+        self.at += count;
+        while let Some(length) = self
+            .queue
+            .front()
+            .map(|item| item.len())
+            .filter(|length| *length <= self.at)
+        {
+            self.at -= length;
+            self.queue.pop_front();
+        }
+        Ok(count)
+    }
 }
 
 impl Drop for Sink {
@@ -230,17 +259,20 @@ impl Load {
             let Some(source) = &mut self.source else {
                 return Ok(false);
             };
-            let data = match source.held.take() {
+            let held = source.held.take();
+            let data = match &held {
                 Some(held) => held,
                 None if self.credit == 0 || !source.end.is_ready => return Ok(false),
                 None => {
-                    let most =
-                        usize::try_from(self.credit).map_or(CHUNK, |credit| credit.min(CHUNK));
+                    // What the outbox does not take is held, so a stream reads little more than fits.
+                    let frames = (self.outbox.room_for_data() / (HEADER + CHUNK)).max(1);
+                    let credit = usize::try_from(self.credit).unwrap_or(usize::MAX);
+                    let most = credit.min(frames * CHUNK).min(buffer.len());
                     match read_some(&source.end.file, buffer.get_mut(..most)) {
                         Ok(0) if source.may_be_paired && is_peer_broken(&source.end.file) => {
                             return Err(Errno::CONNRESET.into());
                         }
-                        Ok(count) => buffer.get(..count).unwrap_or_default().into(),
+                        Ok(count) => buffer.get(..count).unwrap_or_default(),
                         Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                             source.end.is_ready = false;
                             return Ok(false);
@@ -249,13 +281,20 @@ impl Load {
                     }
                 }
             };
-            let is_taken = send(shared, self.key, &self.outbox, Kind::Data, &data)?;
-            if !is_taken {
-                source.held = Some(data);
-                return Ok(false);
+            let mut rest = data;
+            loop {
+                let (frame, after) = rest.split_at_checked(CHUNK).unwrap_or((rest, &[]));
+                if !send(shared, self.key, &self.outbox, Kind::Data, frame)? {
+                    source.held = Some(rest.into());
+                    return Ok(false);
+                }
+                self.credit = self.credit.saturating_sub(frame.len() as u64);
+                self.sent += frame.len() as u64;
+                rest = after;
+                if rest.is_empty() {
+                    break;
+                }
             }
-            self.credit = self.credit.saturating_sub(data.len() as u64);
-            self.sent += data.len() as u64;
             if data.is_empty() {
                 self.source = None;
                 if self.ends_with_source {
@@ -269,7 +308,7 @@ impl Load {
     fn write(&mut self, spare: &mut usize) -> io::Result<bool> {
         let mut turns = TURNS;
         while let Some(sink) = &mut self.sink {
-            let Some(front) = sink.queue.front() else {
+            if sink.queue.is_empty() {
                 if sink.is_last {
                     // The other direction of a socket may go on; any other descriptor is closed.
                     if !sink.is_partial {
@@ -278,21 +317,16 @@ impl Load {
                     self.sink = None;
                 }
                 break;
-            };
+            }
             if turns == 0 || !sink.end.is_ready {
                 break;
             }
             turns -= 1;
-            match (&*sink.end.file).write(front.get(sink.at..).unwrap_or_default()) {
+            match sink.write() {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => {
-                    sink.at += count;
                     self.owed += count + self.window.count(count, spare, Instant::now);
                     self.received += count as u64;
-                    if sink.at >= front.len() {
-                        sink.queue.pop_front();
-                        sink.at = 0;
-                    }
                 }
                 Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                     sink.end.is_ready = false;

@@ -9,7 +9,7 @@ use mio::{Registry, Token};
 use rustix::io::Errno;
 
 use super::inbox::{Inbox, Word};
-use super::load::{Load, CHUNK};
+use super::load::{Load, READ_BYTES};
 use super::window::SPARE;
 use super::Key;
 use crate::event::Event;
@@ -56,7 +56,7 @@ impl Porter {
             failed: VecDeque::new(),
             last_token: 0,
             ready: VecDeque::new(),
-            buffer: vec![0; CHUNK],
+            buffer: vec![0; READ_BYTES],
         }
     }
 
