@@ -98,14 +98,15 @@ def prune(folder: str, newest: str, keep: int, backed_up: Collection[str] | None
         newest: The name of the new backup. It stays, whatever the clock said when the others were made.
         keep: How many stay; 0 for all.
         backed_up: The volumes that had a backup before, if that is known. Any other one has started empty, so
-            the previous backup may have the last copy of its lost data, and is protected.
+            the previous backup may have the last copy of its lost data, and is protected. So is one with a
+            volume that the new backup lacks.
     """
     backups = _backups(folder)
     earlier = [name for name in backups if backups[name] == backups.get(newest) and name != newest]
     protected = ""
     if earlier and backed_up is not None:
-        shared = _volumes_in(folder, newest) & _volumes_in(folder, earlier[0])
-        protected = _protect(folder, earlier[0]) if shared.difference(backed_up) else ""
+        continued = _volumes_in(folder, newest).intersection(backed_up)
+        protected = _protect(folder, earlier[0]) if _volumes_in(folder, earlier[0]) - continued else ""
     counted = [name for name in earlier if not os.path.lexists(f"{folder}/{name}{KEEP}")]
     deleted = tuple(reversed(counted[keep - 1 :])) if keep else ()
     for name in deleted:

@@ -29,7 +29,7 @@ from swarmlet.transfer.tree_reader import directory_items
 from swarmlet.workloads.streams import folder_backups
 from tests.trees import create_tree, described, trees
 from tests.unit.transfer.test_backup_fetch import fetched
-from tests.unit.transfer.test_transfer import TREE, send, unpack
+from tests.unit.transfer.test_transfer import TREE, Tree, send, unpack
 
 DAY_MS = 86_400_000
 ALL = VolumesPart({TREE.name: TREE.name})
@@ -50,13 +50,13 @@ def between(sending: Callable[[Channel], object], place) -> object:
     return result
 
 
-def send_volume(volume: Path, folder: Path) -> int:
+def send_volume(volume: Path, folder: Path, tree: Tree = TREE) -> int:
     """Send a volume for a backup; return the bytes of content that were sent."""
 
     def sending(channel: Channel) -> int:
         sender = Sender(channel, "a")
         sender.begin_pass(0)
-        sender.send_tree(TREE, directory_items(str(volume)))
+        sender.send_tree(tree, directory_items(str(volume)))
         sender.finish(whole=True)
         return sender.sent
 
@@ -184,6 +184,15 @@ def test_a_volume_that_started_empty_never_pushes_the_last_good_backup_out(volum
     assert sorted(folder.glob("*.tar")) == [good, last]
     Path(f"{good}.keep").unlink()
     assert [back_up(empty, folder, 5, keep=1)[1]] == [*folder.iterdir()]
+
+
+def test_the_last_backup_of_a_volume_that_later_ones_leave_out_stays(volume, folder) -> None:
+    _, good = back_up(volume, folder, 1)
+    other = Tree("volumes/web/0/files")
+    for day in (2, 3):
+        send_volume(volume, folder, other)
+        last = Path(write(folder, day, keep=1, backed_up=(other.name,)).path)
+    assert sorted(folder.glob("*.tar")) == [good, last]
 
 
 def test_only_the_applications_own_oldest_backups_are_deleted(tmp_path: Path) -> None:
