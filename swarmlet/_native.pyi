@@ -986,7 +986,7 @@ def spawn(
     cpu_cores: float | None = None,
     lent: tuple[int | None, float | None] = (None, None),
     max_processes: int = 256,
-    max_files: int = 1024,
+    max_files: int = 524288,
     max_file_bytes: int | None = None,
     uid: int | None = None,
     gid: int | None = None,
@@ -1018,7 +1018,7 @@ def spawn(
         cpu_cores: Processors' worth of time; kept by pauses where no control group limits it.
         lent: Bytes of memory and processors' worth of time that it shares with all whose ``cgroup`` begins alike.
         max_processes: Needs a control group, or a ``uid`` of its own (all processes of the user count then).
-        max_files: Open files of each process.
+        max_files: The hard limit of open files for each process; the soft one is at most 1,024.
         max_file_bytes: Size of the largest file it may write.
         uid: User to run as; the agent's own when ``None``.
         gid: Group to run as; the number of ``uid`` when ``None``.

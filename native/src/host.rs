@@ -132,10 +132,10 @@ impl Guard {
 
 #[pyfunction]
 #[pyo3(
-    signature = (argv, env, directory, *, memory_bytes=None, cpu_cores=None, lent=(None, None), max_processes=256, max_files=1024,
+    signature = (argv, env, directory, *, memory_bytes=None, cpu_cores=None, lent=(None, None), max_processes=256, max_files=524288,
         max_file_bytes=None, uid=None, gid=None, groups=Vec::new(), temporary=None, covers=Vec::new(), writable=Vec::new(), readable=Vec::new(), cgroup=None, engines=Vec::new(), offline=false, leased=false, beside=None, streams=None, terminal=false),
     text_signature = "(argv, env, directory, *, memory_bytes=None, cpu_cores=None, lent=(None, None), max_processes=256, \
-        max_files=1024, max_file_bytes=None, uid=None, gid=None, groups=(), temporary=None, covers=(), writable=(), readable=(), cgroup=None, engines=(), offline=False, leased=False, beside=None, streams=None, terminal=False)"
+        max_files=524288, max_file_bytes=None, uid=None, gid=None, groups=(), temporary=None, covers=(), writable=(), readable=(), cgroup=None, engines=(), offline=False, leased=False, beside=None, streams=None, terminal=False)"
 )]
 #[allow(clippy::too_many_arguments)] // keyword arguments of Python
 fn spawn(

@@ -415,7 +415,8 @@ def test_open_files_are_limited_and_core_files_forbidden(tmp_path: Path) -> None
     script = "import resource as r; print(r.getrlimit(r.RLIMIT_NOFILE), r.getrlimit(r.RLIMIT_CORE))"
     assert python(script, tmp_path, max_files=64).out == b"(64, 64) (0, 0)\n"
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    assert python(script, tmp_path, max_files=1 << 40).out.decode() == f"({hard}, {hard}) (0, 0)\n"
+    assert python(script, tmp_path, max_files=1 << 40).out.decode() == f"(1024, {hard}) (0, 0)\n"
+    assert python(script, tmp_path).out.decode() == f"(1024, {min(hard, 524288)}) (0, 0)\n"
 
 
 def test_this_build_says_what_it_is() -> None:

@@ -124,8 +124,8 @@ pub(crate) struct Plan {
     pub(crate) is_terminal: bool,
     /// The control groups to enter.
     pub(crate) entrances: Entrances,
-    /// Resource and its limit, soft and hard.
-    pub(crate) limits: Vec<(libc::c_int, libc::rlim_t)>,
+    /// Each resource with its limits.
+    pub(crate) limits: Vec<(libc::c_int, libc::rlimit)>,
     /// The child's own versions of places that all users share.
     pub(crate) places: Option<Places>,
     pub(crate) network: Network,
@@ -248,12 +248,8 @@ pub(crate) unsafe fn run(raw: &Raw, plan: &Plan, is_home: bool) -> ! {
             must(raw, Step::Places, places.enter(raw.ruleset));
         }
         must(raw, Step::Network, plan.network.enter());
-        for (resource, value) in &plan.limits {
-            let limit = libc::rlimit {
-                rlim_cur: *value,
-                rlim_max: *value,
-            };
-            must(raw, Step::Limits, libc::setrlimit(*resource as _, &limit));
+        for (resource, limit) in &plan.limits {
+            must(raw, Step::Limits, libc::setrlimit(*resource as _, limit));
         }
         if let Some(mark) = &plan.mark {
             let none: *const u64 = ptr::null();

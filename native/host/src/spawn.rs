@@ -48,7 +48,7 @@ pub struct Request {
     pub lent: (Option<u64>, Option<f64>),
     /// Processes and threads.
     pub max_processes: u64,
-    /// Open files of each process.
+    /// The hard limit of open files for each process.
     pub max_files: u64,
     /// Bytes of the largest file it may write.
     pub max_file_bytes: Option<u64>,
@@ -296,9 +296,19 @@ fn explain(request: &Request, cause: Failed) -> Attempt {
     error.into()
 }
 
+/// The soft limit of open files: `select(2)` fails with higher descriptors. A program may raise it.
+const SOFT_FILES: u64 = 1024;
+
+fn limit(soft: u64, hard: u64) -> libc::rlimit {
+    libc::rlimit {
+        rlim_cur: sys::limit_value(soft),
+        rlim_max: sys::limit_value(hard),
+    }
+}
+
 /// The protections of a process, and their names in reports.
 struct Protection {
-    limits: Vec<(libc::c_int, libc::rlim_t)>,
+    limits: Vec<(libc::c_int, libc::rlimit)>,
     ruleset: Option<OwnedFd>,
     filter: Option<&'static [libc::sock_filter]>,
     /// Whether the process keeps our groups and they give access to a container engine.
@@ -315,12 +325,12 @@ impl Protection {
             .max_files
             .min(hard_limit(libc::RLIMIT_NOFILE as libc::c_int));
         let mut limits = vec![
-            (libc::RLIMIT_CORE as libc::c_int, 0),
-            (libc::RLIMIT_NOFILE as libc::c_int, sys::limit_value(files)),
+            (libc::RLIMIT_CORE as libc::c_int, limit(0, 0)),
+            (libc::RLIMIT_NOFILE as libc::c_int, limit(files.min(SOFT_FILES), files)),
         ];
         if let Some(bytes) = request.max_file_bytes {
             let bytes = bytes.min(hard_limit(libc::RLIMIT_FSIZE as libc::c_int));
-            limits.push((libc::RLIMIT_FSIZE as libc::c_int, sys::limit_value(bytes)));
+            limits.push((libc::RLIMIT_FSIZE as libc::c_int, limit(bytes, bytes)));
         }
         let memory = match (request.memory_bytes, by_group(Resource::Memory)) {
             (None, _) => UNLIMITED,
@@ -328,7 +338,7 @@ impl Protection {
             (Some(bytes), None) => {
                 // Data, not address space: many runtimes reserve far more addresses than they use.
                 let bytes = bytes.min(hard_limit(libc::RLIMIT_DATA as libc::c_int));
-                limits.push((libc::RLIMIT_DATA as libc::c_int, sys::limit_value(bytes)));
+                limits.push((libc::RLIMIT_DATA as libc::c_int, limit(bytes, bytes)));
                 "rlimit"
             }
         };
@@ -345,7 +355,7 @@ impl Protection {
                 let most = request
                     .max_processes
                     .min(hard_limit(libc::RLIMIT_NPROC as libc::c_int));
-                limits.push((libc::RLIMIT_NPROC as libc::c_int, sys::limit_value(most)));
+                limits.push((libc::RLIMIT_NPROC as libc::c_int, limit(most, most)));
                 "rlimit"
             }
             // This limit counts all processes of a user, so the agent's other processes would use it up.
