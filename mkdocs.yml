@@ -43,6 +43,7 @@ nav:
       - Results of tasks: docs/results.md
       - Schedules: docs/schedules.md
       - Devices, folders and GPUs: docs/devices.md
+      - Privileged apps: docs/privileged.md
       - Secrets: docs/secrets.md
       - Output, exec and cp: docs/inspecting.md
       - Application backups: docs/backups.md

@@ -5,5 +5,5 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 place=$PWD/build/caddy
-[ -x "$place/bin/caddy" ] || ! command -v micromamba >&2 || micromamba create -qy -p "$place" -c conda-forge caddy=2.11 >&2
+[ -x "$place/bin/caddy" ] || ! command -v micromamba >&2 || micromamba create -qy -p "$place" -c conda-forge caddy=2.11.2 >&2
 [ ! -x "$place/bin/caddy" ] || printf 'export CADDY=%q\n' "$place/bin/caddy"

@@ -805,6 +805,21 @@ class Code:
         "the owner of the node {node} does not let containers open its port {port}",
         "nothing was started", "add {port} to SWARM_HOST_PORTS there, or  publish: {port}  at the coordinator",
     )
+    PRIVILEGED_NOT_ALLOWED: Final = _entry(
+        "SWL-552", WorkError, Exit.FAILED,
+        "the owner of the node {node} does not allow privileged containers",
+        "nothing was started", "to allow them, run  swarmlet privileged on  on {node}",
+    )
+    NEW_PRIVILEGES: Final = _entry(
+        "SWL-553", RefusedError, Exit.REFUSED,
+        "{workload} asks for access to its host that it does not have yet: {privileges}",
+        "nothing was changed", "if you trust it with the whole device, deploy it again with --privileged",
+    )
+    PRIVILEGED_APP: Final = _entry(
+        "SWL-554", RefusedError, Exit.REFUSED,
+        "{name} has privileged access to its host, so only an administrator may deploy, change or enter it",
+        "nothing was changed", "ask an administrator; you can still restart it, stop it and read its logs",
+    )
     GPU_UNAVAILABLE: Final = _entry(
         "SWL-560", WorkError, Exit.FAILED,
         "the node {node} cannot give it the GPUs that it asks for: {detail}",

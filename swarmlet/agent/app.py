@@ -37,6 +37,7 @@ from swarmlet.agent.local.ports import LocalPorts
 from swarmlet.agent.options import Options, TokenSource
 from swarmlet.agent.threads import detached
 from swarmlet.clock import SystemClock, process_began
+from swarmlet.config import sharing
 from swarmlet.config.node_settings import Config
 from swarmlet.config.notify import Notifier
 from swarmlet.discovery.direct import Resolver
@@ -316,7 +317,7 @@ class Agent:
             if has_updates(self._config.data_dir) or node.credentials.memory.is_ephemeral:
                 parts.notifier.restore_watchdog()
             life = Life(parts)
-            outcome = await life.run(self._control(life))
+            outcome = await life.run(self._control(life, parts))
         finally:
             await workloads.close()
         if outcome is Outcome.REVOKED:
@@ -389,7 +390,7 @@ class Agent:
         self._notes.append(text)
         self._steps.warn(text)
 
-    def _control(self, life: Life) -> ControlServer | None:
+    def _control(self, life: Life, parts: LifeParts) -> ControlServer | None:
         try:
             listener = control.bind(self._config.data_dir)
         except OSError as fault:
@@ -399,6 +400,11 @@ class Agent:
             return None
 
         async def answer(command: Command) -> object:
+            if command.do == "sharing":
+                allowed = await asyncio.to_thread(sharing.in_effect, self._config)
+                parts.node.engine.allow(privileged=allowed.privileged)
+                await parts.health_loop.report_lent()
+                return allowed
             return dict(self._options.given) if command.do == "settings" else await life.command(command)
 
         return ControlServer(listener, answer)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.local.ports import is_beside_coordinator
 from swarmlet.clock import Clock
+from swarmlet.config import sharing
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.gather import cards
 from swarmlet.report import logs
@@ -35,7 +36,7 @@ def supervisor(
     limits = Limits.from_mapping(config.limits())
     hidden = (config.auth_token_file,) if config.auth_token_file else ()
     allow_exec = memory.allow_exec if config.allow_exec is None else config.allow_exec
-    permissions = config.readable_dirs, config.host_ports, allow_exec, config.devices, config.folders
+    permissions = config.readable_dirs, config.host_ports, allow_exec, config.devices
     settings = Settings(
         config.data_dir,
         owner,
@@ -43,6 +44,7 @@ def supervisor(
         config.docker_host,
         hidden,
         *permissions,
+        sharing=partial(sharing.in_effect, config),
         gpus=cards,
         give_up_ports=give_up_ports,
         allows_root=lambda: node.credentials.memory.settings.root is True,

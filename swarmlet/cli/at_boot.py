@@ -10,6 +10,7 @@ import argparse
 import contextlib
 import os
 import pwd
+import re
 import shlex
 import signal
 import stat
@@ -29,8 +30,8 @@ from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import AGENT, CLUSTER, Needs, Service, at_boot
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import directory_of, home, path_advice, sudo, sudo_user, to_path
-from swarmlet.config import devices, service_settings
-from swarmlet.config.load import NODE, Program, as_variables, load
+from swarmlet.config import devices, service_settings, sharing
+from swarmlet.config.load import NODE, Program, as_variables, load, proxy_variables
 from swarmlet.config.node_settings import Config
 from swarmlet.config.show import taken_flags
 from swarmlet.errors import Code, Exit, SwarmletError, error
@@ -100,6 +101,8 @@ def _given(
         variables.pop(name, None)
     if environ.get(_UNPACK):
         variables[_UNPACK] = environ[_UNPACK]
+    if program is NODE:
+        variables |= proxy_variables(environ)
     path = config_file and os.path.abspath(os.path.expanduser(config_file))  # noqa: PTH100, PTH111
     return Given(variables, path, switches)
 
@@ -211,8 +214,9 @@ def as_owner(program: Program[Any], found: Found, given: Given, render: Renderer
 def needs_of(config: Config | None, given: Given, paths: Iterable[str | None]) -> Needs:
     """Return what a service needs for its node with ``config``, if it has one, and for further files."""
     files = [*paths, given.config_file, given.variables.get(_UNPACK)]
+    folders = sharing.in_effect(config).folders if config else ()
     if config is not None:
-        files += [*config.readable_dirs, *(folder.path for folder in config.folders)]
+        files += [*config.readable_dirs, *(folder.path for folder in folders)]
     named = tuple(path for path in files if path)
     return Needs(
         node=config is not None,
@@ -220,7 +224,7 @@ def needs_of(config: Config | None, given: Given, paths: Iterable[str | None]) -
         devices=bool(config and config.devices),
         groups=devices.groups(config.devices) if config else (),
         paths=named,
-        written=tuple(folder.path for folder in config.folders if not folder.read_only) if config else (),
+        written=tuple(folder.path for folder in folders if not folder.read_only),
     )
 
 
@@ -261,7 +265,9 @@ class Installation:
         text = text_of(self.manager.settings) or (
             f"# Settings of a service, one NAME=value a line. After a change:  {at_boot(name)}\n"
         )
-        self._changes.write(self.manager.settings, service_settings.with_variables(text, variables))
+        text = service_settings.with_variables(text, variables)
+        has_password = re.search(r"(?im)^https_proxy=.*@", text)
+        self._changes.write(self.manager.settings, text, 0o600 if has_password else 0o644)
 
     def install(self, needs: Needs) -> None:
         """Write the service, and stop it if it runs with other files or settings than it has now."""

@@ -144,7 +144,7 @@ RUN: Final = {
     "--net": "--network host,  or  --network none",
     "--node": _ELSEWHERE,
     "--on": _ELSEWHERE,
-    "--privileged": "leave it out: workloads get no privileges",
+    "--privileged": "write  privileged: true  in a Compose file, and run  stratoswarm deploy --privileged",
     "--pull": f"leave it out:  {_IMAGE}",
     "--read-only": _IN_A_FILE.format("read_only: true"),
     "--shm-size": _IN_A_FILE.format("shm: 1g"),

@@ -65,6 +65,11 @@ def build() -> Parser:
     _command(commands, "discover", "discover.add_discover", "look for clusters on the network")
     _command(commands, "run", "agent.add_run", "run the agent of a device that has joined")
     _command(commands, "leave", "agent.add_leave", "leave the cluster for good")
+    _command(commands, "share", "sharing.add_share", "let apps use folders of this device, or list them")
+    _command(commands, "unshare", "sharing.add_unshare", "stop sharing folders; their files stay")
+    _command(
+        commands, "privileged", "sharing.add_privileged", "allow or forbid privileged apps on this device"
+    )
     _command(commands, "status", "status.add_status", "show this device's connection to its cluster")
     _command(commands, "health", "status.add_health", "show the health of this device's agent")
     _command(

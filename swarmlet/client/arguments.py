@@ -72,6 +72,7 @@ _RULES: Final[dict[str, _Rule]] = {
         ("check", "ended", "follow", "in_place", "prune", "pull", "spread", "together", "wait"),
         (_of(bool, int), "True or False"),
     ),
+    **dict.fromkeys(("build", "privileged", "use_shared"), (_of(bool, int), "True or False")),
     **dict.fromkeys(("access", "context", "every", "name", "namespace", "timezone"), (_of(str), "a text")),
     **dict.fromkeys(("app", "folder", "node", "to"), (_of(str), "a text")),
     **dict.fromkeys(("dry_run", "replace", "volumes"), (_of(bool, int), "True or False")),
@@ -105,7 +106,7 @@ _RULES: Final[dict[str, _Rule]] = {
 #: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
 _OPTIONS: Final = (
     "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
-    "in_place", "overwrite",
+    "in_place", "overwrite", "privileged", "build", "use_shared",
 )  # fmt: skip
 
 

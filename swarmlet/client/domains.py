@@ -39,6 +39,8 @@ class ProxyOptions(NamedTuple):
         authority: The address of an ACME directory.
         authority_root: The certificate by which that server is trusted, as PEM.
         email: The address that the authority gets.
+        behind: The addresses of proxies in front of it.
+        private: Further domains that count as private.
         leave_volumes: Whether it moves without its certificates.
     """
 
@@ -49,6 +51,8 @@ class ProxyOptions(NamedTuple):
     authority_root: str | None = None
     email: str | None = None
     leave_volumes: bool = False
+    behind: tuple[str, ...] | None = None
+    private: tuple[str, ...] | None = None
 
 
 def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:

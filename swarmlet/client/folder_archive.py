@@ -25,6 +25,8 @@ from swarmlet.system import portable
 LEFT_OUT: Final = frozenset({
     ".DS_Store", ".git", ".hg", ".mypy_cache", ".pytest_cache", ".ruff_cache", ".svn", ".venv", "__pycache__",
 })  # fmt: skip
+#: Those of them that a container with a mounted folder may miss.
+_MISSED: Final = frozenset({".git", ".hg", ".svn", ".venv"})
 _READ_BYTES: Final = 256 * 1024
 _BLOCK: Final = tarfile.BLOCKSIZE
 
@@ -80,6 +82,15 @@ def entries(folder: Path) -> list[FolderEntry]:
             if stat.S_ISDIR(entry.mode):
                 pending.append(path)
     return sorted(content)
+
+
+def left_out(folder: Path) -> list[str]:
+    """Return the paths in a folder that are not uploaded, and are more than a cache."""
+    found: list[str] = []
+    for parent, folders, files in os.walk(folder):
+        found += (Path(parent, name).relative_to(folder).as_posix() for name in _MISSED & {*folders, *files})
+        folders[:] = {*folders} - LEFT_OUT
+    return sorted(found)
 
 
 def _entry(folder: Path, path: str) -> FolderEntry:

@@ -70,10 +70,17 @@ def turn_on(
     _refuse_copied_sheet(api, place.sheet, {settings.folder, *settings.also})
     earlier, cluster = _earlier_keys(place), api.cluster.get()
     keys = _keys(place, earlier)
+    shared = api.deployments.folders().items
+    nodes = (
+        {settings.node}
+        if settings.node
+        else {node for one in shared if one.name == settings.folder for node in one.nodes}
+    )
+    paths = {one.name: one.path for one in shared if not nodes.isdisjoint(one.nodes)}
 
     def opened(keys: Keys) -> OffsiteRequest:
         request = replace(settings, variables=dict(keys.variables), passphrase=keys.passphrase)
-        text = sheet_of(keys, cluster.name, cluster.cluster_id, settings)
+        text = sheet_of(keys, cluster.name, cluster.cluster_id, settings, paths)
         if earlier is None:  # first, so that no repository ever has a password that nobody knows
             _write(place.sheet, text)
         try:

@@ -18,7 +18,7 @@ from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
-from swarmlet.model.workload import ends_by_itself, keeps_running, served_ports
+from swarmlet.model.workload import RestartPolicy, ends_by_itself, keeps_running, served_ports
 
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
@@ -157,6 +157,8 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         look = f"stratoswarm {look}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
         serves = "the update is paused, and earlier replicas go on"
+    elif keeps_running(item.spec) and item.spec.restart is RestartPolicy.NEVER and not item.running:
+        serves += "; it is not started again without  restart: on-failure"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
     return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
 

@@ -31,13 +31,14 @@ _INSTRUCTIONS: Final = """\
 #      . ./recovery.txt
 {downloads}
 #
-# 2. Restore the cluster, with its secrets and users, and start it with the folders shared:
+# 2. Restore the cluster, with its secrets and users, start it, and share the folders again:
 #
 #      (umask 077; printf '%s\\n' "${passphrase}" >passphrase.txt)
 #      newest=$(ls {folder}/{cluster}-*.tar | tail -n 1)
 #      stratoswarm cluster restore "$newest" --passphrase-file passphrase.txt
 #      rm passphrase.txt
-#      SWARM_FOLDERS="{shared}" stratoswarm up --detach
+#      stratoswarm up --detach
+{moves}#      swarmlet share {shared}
 #
 # 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
 #    prints the command.
@@ -72,8 +73,11 @@ class Keys(NamedTuple):
         return "Keys(...)"
 
 
-def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRequest) -> str:
-    """Return the text of the sheet."""
+def sheet_of(
+    keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRequest, paths: Mapping[str, str]
+) -> str:
+    """Return the text of the sheet; ``paths`` has the paths by which Compose files find the folders."""
+    moved = {one_line(name): shlex.quote(one_line(paths[name])) for name in settings.also if name in paths}
     folders = dict.fromkeys(map(one_line, (settings.folder, *settings.also)))
     text = _INSTRUCTIONS.format(
         name=one_line(cluster_name),
@@ -83,7 +87,8 @@ def sheet_of(keys: Keys, cluster_name: str, cluster_id: str, settings: OffsiteRe
         folder=one_line(settings.folder),
         cluster=CLUSTER,
         passphrase=_PASSPHRASE,
-        shared=",".join(f"{one}=$PWD/{one}" for one in folders),
+        moves="".join(f"#      mkdir -p {path} && mv -T {name} {path}\n" for name, path in moved.items()),
+        shared=" ".join(f"{one}={moved.get(one, one)}" for one in folders),
         options=one_line(shlex.join(_options(settings))),
     )
     lines = [f"export {one}={shlex.quote(value)}\n" for one, value in keys.variables.items()]

@@ -87,7 +87,7 @@ def _by_coordinator(
 ) -> Restored | None:
     """Restore from node to node; return ``None`` if the backup has to come through this machine."""
     if "/" in request.folder:
-        hint = "the name is that in  SWARM_FOLDERS=NAME=/PATH  of the node"
+        hint = "swarmlet share  on the node lists the names of its folders"
         raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
     if _is_older(api):
         return None

@@ -31,7 +31,7 @@ def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) 
     hidden = (data_dir, *((own.root,) if own is not None and own.root != "/" and in_container() else ()))
     path = os.path.realpath(folder.path)
     if closed := why_closed(folder.path, hidden) or why_closed(path, hidden):
-        return FoundFolder(closed, f"take {folder.name} out of SWARM_FOLDERS")
+        return FoundFolder(closed, f"run  swarmlet unshare {folder.name}")
     mount = mount_of(mounts, path)
     is_hidden = mount is not None and mount.point in _HOMES and mount.kind in IN_MEMORY
     if not is_hidden and (away := missing_disk(folder, path, mounts, data_dir)):
@@ -41,7 +41,8 @@ def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) 
     except OSError as failure:
         if in_container() or isinstance(failure, PermissionError) or is_hidden:
             return FoundFolder(unseen=True)
-        return FoundFolder(f"there is no folder {folder.path}", "make it, or mount the disk that has it")
+        fix = "create it, or mount the disk that has it"
+        return FoundFolder(f"there is no folder {folder.path}", fix, is_missing=True)
     if not stat.S_ISDIR(status.st_mode):
         return FoundFolder(f"{folder.path} is no folder", "name the folder that holds it")
     if remember:

@@ -290,6 +290,14 @@ def move_home(directory: str) -> None:
     os.environ.update(home_variables(os.environ, directory))
 
 
+def proxy_variables(environ: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Return the variables that name a proxy for HTTPS and its exceptions; none if there is no proxy."""
+    variables = os.environ if environ is None else environ
+    names = "https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY"
+    found = {name: variables[name] for name in names if variables.get(name)}
+    return found if found.keys() & names[:2] else {}
+
+
 def foreign_variable(name: str) -> str | None:
     """Return a variable of another program's protocol, such as ``NO_COLOR`` or ``NOTIFY_SOCKET``."""
     if name not in OUTSIDE:

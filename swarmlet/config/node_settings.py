@@ -59,6 +59,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     direct_port: int | None = None
     devices: tuple[Listed, ...] = ()
     folders: tuple[ListedFolder, ...] = ()
+    privileged: bool | None = None
     docker_host: str = "auto"
     tls_enabled: bool = True
     auth_token_file: str | None = None
@@ -237,11 +238,19 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "folders", parse.folders(), None,
-        "the folders of this device that containers may use",
-        "such as films=/srv/films,papers=/home/ana/papers:ro. A container that asks for films finds that "
-        "folder, with the rights that its user has there; with :ro it can only read. An agent in a container "
-        "does not need the folders itself: name their paths on the device",
+        "folders that containers may use, in addition to those of `swarmlet share`",
+        "use it where a file sets up the device, such as films=/srv/films,papers=/home/ana/papers:ro. A "
+        "container that asks for films finds that folder, with the rights that its user has there; with :ro "
+        "it can only read. An agent in a container does not need the folders itself: name their paths on the "
+        "device",
         default_shown="none",
+    ),
+    Setting(
+        "privileged", parse.truth(), None,
+        "whether administrators of the cluster may run privileged containers here",
+        "such a container can do anything on this device. `swarmlet privileged on` allows the same, unless "
+        "this setting is false. No token and no command of the cluster can allow it",
+        default_shown="as `swarmlet privileged` said; else false",
     ),
     Setting(
         "docker_host", parse.engine(), "auto",

@@ -312,7 +312,7 @@ def _folder(name: str, path: str) -> ListedFolder:
     if not path.startswith("/") or {"", ".", ".."} & {*path[1:].split("/")} - {""} or not path.isprintable():
         raise NotAcceptedError(f"{name} needs the whole path of its folder: {name}=/srv/{name}")
     if closed := why_closed(path):
-        raise NotAcceptedError(f"{path} cannot be lent: {closed}")
+        raise NotAcceptedError(f"{path} cannot be shared: {closed}")
     return ListedFolder(name, path, read_only)
 
 

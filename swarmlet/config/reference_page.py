@@ -141,6 +141,9 @@ an older agent restores it as a file of the volume |
 | off-site copies: the recovery sheet; the cluster's backup inside `swarmlet-cluster-TIME.tar` | 1 | 0.4.0; for an older version, take `cluster.tar` out of it with `tar` |
 | a backup that is never deleted: `NAME.tar.keep`; where a volume's backup is: the optional `verified`; a volume that a restored node lacks: `expected` | 1 | 0.4.0; an older agent reads none of them |
 | a workload that was pruned or removed: the optional `dropped` | 1 | 0.4.0; an older coordinator ignores it |
+| what a node's owner shares and allows: `sharing.json`; the images that it has pulled: `fetched-images/` | 1 | 0.4.0; an older agent reads neither |
+| a privileged workload: `container.host`; the optional `host_path` of a folder and `file_capabilities` | 1 | 0.4.0; all coordinators need it first, and an older agent gets no privileged workload |
+| a Service for one pod: the optional `replica`; `behind` and `private` of the proxy | 1 | 0.4.0; an older coordinator ignores them |
 
 ## In a container
 

@@ -11,7 +11,7 @@ import errno
 import logging
 import os
 import socket
-from collections.abc import Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -23,14 +23,16 @@ from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.nodes.port_connections import Backend, PortConnections
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.domains import proxy_node
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.network_state import opens_ports
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES
+from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.link.port_shares import PortShares, ShareKey
 from swarmlet.link.proxy_protocol import visitor_of
 from swarmlet.link.published_sockets import Acceptor, open_port
@@ -121,6 +123,8 @@ class PortProxy:
         self._given_up: dict[PublishedPort, tuple[tuple[str, int], int]] = {}
         #: Whether no port is opened: a trial of a backup must not take those of the living cluster.
         self.is_off = False
+        #: Returns the workload that serves domains, if there is one.
+        self.proxies: Callable[[], Sequence[WorkloadRecord]] = tuple
 
     def begin(self) -> None:
         """Serve the ports that were published before the start."""
@@ -179,18 +183,33 @@ class PortProxy:
         """Refuse workloads that need a port of another workload, unless that one is submitted too.
 
         Raises:
-            SwarmletError: ``SWL-530`` for a port that is taken.
+            SwarmletError: ``SWL-530`` for a port that is taken, ``SWL-608`` for one of the proxy.
         """
         submitted = list(specs)
         for port in (
             place_of(port_spec) for spec in submitted for port_spec in spec.ports if port_spec.publish
         ):
             holder = self._holder(port)
+            if self._is_of_proxy(port, holder):
+                raise invalid_request(
+                    f"port {port.number} of the coordinator's machine serves the cluster's domains",
+                    "publish another port, or give the workload a domain such as  x-domain: shop.local",
+                )
             if holder is not None and all(spec.name != holder.spec.name for spec in submitted):
                 held = holder.spec
                 has_namesake = held.app and any(spec.own_name == held.own_name for spec in submitted)
                 name = f"{held.app}/{held.own_name}" if has_namesake else shown_name(self._cluster, held)
                 raise error(Code.PORT_PUBLISHED, port=str(port.number), workload=name)
+
+    def _is_of_proxy(self, port: PublishedPort, holder: WorkloadRecord | None) -> bool:
+        """Return whether the proxy of domains on this machine has a port; an older workload keeps it."""
+        if port.is_udp or port.number not in {HTTP_PORT, HTTPS_PORT}:
+            return False
+        proxies = self.proxies()
+        node = proxy_node(self._cluster, proxies)
+        member = self._cluster.groups.find(node.node_uid) if node else None
+        is_here = member is not None and member[1].facts.here
+        return is_here and (holder is None or holder.created_ms > proxies[0].created_ms)
 
     def refuse_shared(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse programs that need a port of this machine that the coordinator publishes there.
@@ -233,7 +252,7 @@ class PortProxy:
 
     def refused(self, workload: WorkloadRecord) -> Iterator[str]:
         """Yield a sentence for each published port of a workload whose last visitor found no program."""
-        for port, wanted in published_by(workload):
+        for port, wanted in published_by(workload, self._bind):
             why = None if port.is_udp else self.connections.refusals.get(port.number)
             if why is not None and self._holder(port) is not None and self._wanted[port] == wanted:
                 target = f"port {wanted.target}" if wanted.target else "$SWARM_PORT"
@@ -288,7 +307,7 @@ class PortProxy:
 
     def _update_ports(self, workload_id: str, *, take: bool) -> None:
         workload = self._cluster.workloads.get(workload_id)
-        published = {} if workload is None or workload.stopping else dict(published_by(workload))
+        published = {} if workload is None or workload.stopping else dict(published_by(workload, self._bind))
         old_ports = [
             port
             for port, target_workload in self._wanted.items()
@@ -326,6 +345,9 @@ class PortProxy:
         logged = ""
         with contextlib.suppress(asyncio.CancelledError):
             while True:
+                while self._is_of_proxy(port, self._holder(port)):  # also while its agent restarts
+                    self.troubles[port] = "taken by the proxy of domains"
+                    await asyncio.sleep(_RETRY_S)
                 try:
                     await (self._pass_datagrams(port) if port.is_udp else self._accept(port))
                 except OSError as failure:
@@ -475,12 +497,13 @@ async def why_closed(port: PublishedPort, address: str, failure: OSError) -> str
     return _reason(failure) + await asyncio.to_thread(holder_of, port.number, address, udp=port.is_udp)
 
 
-def published_by(workload: WorkloadRecord) -> Iterator[tuple[PublishedPort, Wanted]]:
-    """Yield each published port of a workload with its target."""
+def published_by(workload: WorkloadRecord, bind: str = ANY_IPV4) -> Iterator[tuple[PublishedPort, Wanted]]:
+    """Yield each published port of a workload with its target, for a coordinator that listens at ``bind``."""
+    usual = ANY_IPV4 if bind == ANY_IPV4 and workload.rollout.ipv4_version == workload.version else ""
     for port_spec in workload.spec.ports:
         if port_spec.publish is not None:
             target = port_spec.port if workload.spec.kind.has_own_network else None
-            address, has_header = port_spec.address or "", bool(port_spec.proxy_protocol)
+            address, has_header = port_spec.address or usual, bool(port_spec.proxy_protocol)
             yield place_of(port_spec), Wanted(workload.workload_id, target, address, has_header)
 
 

@@ -250,6 +250,7 @@ class Coordinator:
         self._publishing = PortProxy(
             cluster, carried, config.options.bind, tasks, LocalAgent(config.directory)
         )
+        self._publishing.proxies = lambda: self._members.network.state.directory.proxies
         handlers = {
             ConnectWant: ServiceRelay(cluster, self._members.network, self._publishing).connect,
             **self._members.handlers,

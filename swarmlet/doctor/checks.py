@@ -19,6 +19,7 @@ from swarmlet.model.engines import UPDATE_ENGINE, untested
 from swarmlet.model.folders import why_denied
 from swarmlet.model.health import Sample, is_hot
 from swarmlet.model.interpreter import OPENED
+from swarmlet.model.names import few
 from swarmlet.model.node_conditions import MEANINGS, Ailment
 from swarmlet.model.responses import View
 from swarmlet.report.readings import judge
@@ -36,6 +37,10 @@ LONG_AGO_MS = 1_704_067_200_000
 _CODE_NO_NAME = Code.NAME_UNRESOLVED
 #: The most devices that an advice lists.
 _DEVICES_SHOWN = 6
+_OPEN_PORT = {
+    "ufw": "sudo ufw allow {port}/tcp",
+    "firewalld": "sudo firewall-cmd --permanent --add-port={port}/tcp && sudo firewall-cmd --reload",
+}
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
@@ -145,6 +150,22 @@ def _port(port: Port) -> Finding:
     return _finding(name, WARNING, moved, f"set {port.setting} to a port of your choice")
 
 
+def firewall(facts: Facts) -> Iterator[Finding]:
+    """Check that visitors reach the published ports: unlike Docker's, they obey the machine's firewall."""
+    published, blocked, program = facts.firewall
+    if blocked:
+        found = f"no rule lets visitors reach the published TCP ports {few([*map(str, blocked)], 8)}"
+        fix = _OPEN_PORT.get(program, "add a rule that accepts TCP port {port} to the input chain").format(
+            port=blocked[0]
+        )
+        yield _finding("firewall", WARNING, found, fix + (", and so on" if blocked[1:] else ""))
+    elif blocked is None and program:
+        found = f"{program} may block the published ports; only root can read its rules"
+        yield _finding("firewall", UNKNOWN, found, "sudo swarmlet doctor")
+    elif published and blocked is not None:
+        yield _finding("firewall", OK, "no rule on this machine blocks a published port")
+
+
 def cluster(facts: Facts) -> Iterator[Finding]:
     """Check that the cluster answers: name, TCP and TLS, key, clock."""
     if not facts.network.reached:
@@ -155,7 +176,7 @@ def cluster(facts: Facts) -> Iterator[Finding]:
 
 
 def _reached(view: ReachView) -> Iterator[Finding]:
-    address = view.address if view.address == view.tried else f"{view.address} ({view.tried})"
+    address = view.tried if view.tried.startswith(view.address) else f"{view.address} ({view.tried})"
     if view.code == _CODE_NO_NAME:
         yield _finding("name", FAILED, str(view.problem), _name_fix(view.address))
         return
@@ -415,7 +436,7 @@ def _finding(check: str, state: str, found: str, fix: str = "") -> Finding:
 
 
 CHECKS: tuple[Callable[[Facts], Iterator[Finding]], ...] = (
-    settings, data_directory, free_space, starts, identity, ports, cluster, clock, mtu, metered, gossip,
-    desktop, engine, python, memory_limits, isolation, device_tree, devices, folders, secrets, power,
+    settings, data_directory, free_space, starts, identity, ports, firewall, cluster, clock, mtu, metered,
+    gossip, desktop, engine, python, memory_limits, isolation, device_tree, devices, folders, secrets, power,
     temperature,
 )  # fmt: skip

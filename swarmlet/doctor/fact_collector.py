@@ -17,11 +17,11 @@ from swarmlet.agent.connection import connection_test
 from swarmlet.agent.host.durability import how_fleeting
 from swarmlet.boot import account, systemd
 from swarmlet.clock import SystemClock
-from swarmlet.config import devices, node_settings
+from swarmlet.config import devices, node_settings, sharing
 from swarmlet.config.folders import find_folder
 from swarmlet.config.node_settings import Config
 from swarmlet.config.resolve import Resolution
-from swarmlet.doctor import facts
+from swarmlet.doctor import facts, firewall
 from swarmlet.errors import SwarmletError
 from swarmlet.hardware import engine, gather, parse_sensors, probe, thermal
 from swarmlet.hardware.facts import DeviceFiles
@@ -38,7 +38,7 @@ from swarmlet.report.status import StatusView
 from swarmlet.system import interpreter
 from swarmlet.system.capabilities import lack_of
 from swarmlet.system.path_access import in_its_place, nearest
-from swarmlet.system.port_holders import holder_of
+from swarmlet.system.port_holders import holder_of, published_here
 
 _CAP_SYS_ADMIN = 1 << 21
 _CLOCK = SystemClock()
@@ -79,15 +79,26 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
         engine=found,
+        firewall=_firewall(reader),
         machine=os.uname().machine,
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),
     )
 
 
+def _firewall(reader: Reader) -> facts.Firewall:
+    if not (published := tuple(published_here())):
+        return facts.Firewall()
+    has_ufw = "ENABLED=yes" in (reader.text("/etc/ufw/ufw.conf") or "")
+    program = "ufw" if has_ufw else "firewalld" if reader.exists("/run/firewalld") else ""
+    rules = firewall.read_rules()
+    blocked = None if rules is None else tuple(firewall.blocked_ports(rules, published))
+    return facts.Firewall(published, blocked, program)
+
+
 def _folders(
     config: Config, reader: Reader, found: engine.EngineView
 ) -> tuple[tuple[ListedFolder, FoundFolder], ...]:
-    folders = [(folder, find_folder(folder, config.data_dir)) for folder in config.folders]
+    folders = [(folder, find_folder(folder, config.data_dir)) for folder in sharing.in_effect(config).folders]
     is_enforced = (reader.text("/sys/fs/selinux/enforce") or "").strip() == "1"
     if folders and is_enforced and engine.uses_selinux(found):
         return tuple((folder, seen._replace(label=_label(folder.path))) for folder, seen in folders)

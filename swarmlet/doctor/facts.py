@@ -91,6 +91,14 @@ class User(NamedTuple):
     wall_ms: int
 
 
+class Firewall(NamedTuple):
+    """The published TCP ports of this machine; ``blocked`` is ``None`` if its rules cannot be read."""
+
+    published: tuple[int, ...] = ()
+    blocked: tuple[int, ...] | None = ()
+    program: str = ""  # ufw or firewalld, if one of them manages the rules
+
+
 class Facts(NamedTuple):
     """All facts for the doctor's checks."""
 
@@ -103,3 +111,4 @@ class Facts(NamedTuple):
     engine: EngineView
     user: User
     machine: str = ""  # the kernel's processor, as ``uname -m`` names it
+    firewall: Firewall = Firewall()

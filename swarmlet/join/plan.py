@@ -50,4 +50,4 @@ class Target(msgspec.Struct, frozen=True):
     @property
     def label(self) -> str:
         """The address in the form that users know."""
-        return self.name if self.name == self.address else f"{self.name} ({self.address})"
+        return self.address if self.address.startswith(self.name) else f"{self.name} ({self.address})"

@@ -12,7 +12,7 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
-from swarmlet.model.address_scope import Route, parse_routes
+from swarmlet.model.address_scope import Route, parse_routes, routed_networks
 
 # ioctl(2) requests (linux/sockios.h) and flags (netdevice(7)).
 _GET_FLAGS, _GET_ADDRESS = 0x8913, 0x8915
@@ -91,6 +91,11 @@ def own_addresses() -> tuple[Own, ...]:
 def routes() -> tuple[Route, ...]:
     """Return the IPv4 networks that are reached without a gateway, as far as the kernel lists them."""
     return parse_routes(_text("/proc/net/route"))
+
+
+def routed() -> list[str]:
+    """Return the IPv4 networks to which this machine has a route, such as those of a VPN."""
+    return routed_networks(_text("/proc/net/fib_trie"))
 
 
 def bridged() -> bool:

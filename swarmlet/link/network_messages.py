@@ -105,6 +105,7 @@ class Route(_Row, frozen=True, tag="route"):
         cluster_ip: A further address, which is the same on all nodes.
         variables: Variables for containers; an empty value stands for its address.
         external: The host outside the cluster whose address its names have.
+        spellings: Its names that the user wrote with capitals: musl compares those of a hosts file exactly.
     """
 
     app: str
@@ -118,6 +119,12 @@ class Route(_Row, frozen=True, tag="route"):
     cluster_ip: str = ""
     variables: dict[str, str] = {}
     external: str = ""
+    spellings: tuple[str, ...] = ()
+
+    @property
+    def spelled_names(self) -> tuple[str, ...]:
+        """Its names as a hosts file needs them."""
+        return (*self.names, *self.spellings)
 
 
 class NodePort(_Row, frozen=True, tag="port"):

@@ -112,6 +112,7 @@ class ImageTarget(StreamTarget, frozen=True, tag="image"):
         keep: Fetch nothing, and remove the images that were pulled anew in this repository but these digests.
         meant: The one among them that the image's name shall mean.
         any_origin: Whether the image of ``of`` counts also if no registry gave it.
+        remove: Fetch nothing, and remove the images with these names that the node has fetched.
     """
 
     spec: WorkloadSpec
@@ -120,6 +121,7 @@ class ImageTarget(StreamTarget, frozen=True, tag="image"):
     keep: tuple[str, ...] | None = None
     meant: str = ""
     any_origin: bool = False
+    remove: tuple[str, ...] = ()
 
 
 class MetricsTarget(StreamTarget, frozen=True, tag="metrics"):

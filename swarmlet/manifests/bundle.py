@@ -48,11 +48,13 @@ class Bundle(NamedTuple):
         requests: One for each application.
         secrets: The values to set, by their names in the cluster.
         builds: The images to build, by workload.
+        spare_builds: Those that are built only if no node can pull the image that their service names.
         requirements: The Python packages to choose, by workload.
         warnings: Sentences about what is not kept, each with its place.
         faults: All that is refused.
         is_too_large: Whether the only fault is a limit of ``docs/limits.md``.
         droppable: The faults that can be left out.
+        as_privileged: Those that remain with the option ``privileged``, if that allows any of the faults.
         compose_files: The files of a Compose project, with one that nobody named.
         included: The paths in the folder that gave variables, secrets or services.
         manifests: The objects of Kubernetes, which are stored with the requests.
@@ -71,3 +73,5 @@ class Bundle(NamedTuple):
     compose_files: Sequence[str] = ()
     included: Sequence[str] = ()
     manifests: Manifests | None = None
+    spare_builds: Mapping[str, Build] = MappingProxyType({})
+    as_privileged: Droppable | None = None

@@ -60,11 +60,23 @@ def contradictions(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from _window(request)
     yield from _network(request)
     yield from _host_network(request)
+    yield from _host_access(request)
     yield from _schedule(request)
     yield from _together(request)
     yield from _names(request)
     yield from _proxy_protocol(request)
     yield from _backup(request)
+
+
+def _host_access(request: SubmitRequest) -> Iterator[FieldFault]:
+    options, hint = request.container, "leave one of them out"
+    if options and options.host and request.isolation is Isolation.STRICT:
+        yield FieldFault("container.host", "it asks for access to its host, and isolation is strict", hint)
+    if options and options.file_capabilities and (not options.net_admin or options.never_root):
+        detail = "container.file_capabilities needs net_admin, and does not go with never_root"
+        yield FieldFault("container.file_capabilities", detail, "leave it out")
+    if options and options.file_capabilities and request.isolation is Isolation.STRICT:
+        yield FieldFault("container.file_capabilities", "it gains privileges, and isolation is strict", hint)
 
 
 def _backup(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -81,7 +93,7 @@ def _backup(request: SubmitRequest) -> Iterator[FieldFault]:
                 break
         return
     if not policy.folder:
-        detail = "backup.schedule needs backup.folder, which a node lends by SWARM_FOLDERS"
+        detail = "backup.schedule needs backup.folder, which a node shares with  swarmlet share"
         yield FieldFault("backup.schedule", detail, example)
     try:
         read(policy.schedule)

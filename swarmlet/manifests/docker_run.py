@@ -2,97 +2,136 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import re
 from collections import deque
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
 
-from swarmlet.manifests import shell_words
 from swarmlet.manifests.document import FaultyError
+from swarmlet.manifests.pasted_script import HERE, HOME, PROMPT, commands_in
 from swarmlet.model.names import to_node_name
 
-_BEGINNING: Final = re.compile(r"\s*(?:\$ +)?(?:sudo +)?(?:docker|podman) +(?:container +)?run\b")
-#: What a shell reads in a way of its own: a text without variables, an escape, the current folder, and the
-#: end of a command. Texts in double quotes are skipped, but for what ``_IN_QUOTES`` finds there.
-_SHELL: Final = re.compile(
-    r"""'[^']*'|"(?:[^"\\]++|\\.)*+"|\\\r?\n|\\.|\$\(pwd\)|\$PWD\b|\$\{PWD\}|[;&|<>`\n]""", re.DOTALL
-)
-_IN_QUOTES: Final = re.compile(r"\\.|\$\(pwd\)|\$PWD\b|\$\{PWD\}", re.DOTALL)
+_RUN: Final = re.compile(r"\b(?:docker|podman)\s{1,9}(?:container\s{1,9})?run\b")
+#: The first line of a text that is neither empty, nor a comment, nor the fence of Markdown.
+_FIRST_LINE: Final = re.compile(r"(?m)^[^\S\n]*+(?![#`~]|$)(.{1,300})")
+#: The beginnings of YAML, JSON and TOML.
+_DOCUMENT: Final = r"""[-{\[%"']|[^\s:]+ ?:(\s|\Z)|[\w.-]+ = |\w+=["{\[]"""
+_IMAGE: Final = r"[\w$][\w$.:/@{}?+-]*"
 _SHORT: Final = {
-    "d": "detach", "e": "env", "h": "hostname", "i": "interactive", "l": "label", "m": "memory",
-    "p": "publish", "t": "tty", "u": "user", "v": "volume", "w": "workdir",
+    "a": "attach", "c": "cpu-shares", "d": "detach", "e": "env", "h": "hostname", "i": "interactive",
+    "l": "label", "m": "memory", "P": "publish-all", "p": "publish", "q": "quiet", "t": "tty", "u": "user",
+    "v": "volume", "w": "workdir",
 }  # fmt: skip
 #: Options without a value, each with its key of Compose; one without a key changes nothing in a cluster.
 _FLAGS: Final = {
-    "detach": "", "rm": "", "init": "init", "interactive": "stdin_open", "privileged": "privileged",
-    "read-only": "read_only", "tty": "tty",
+    "detach": "", "quiet": "", "rm": "", "sig-proxy": "", "publish-all": "", "init": "init",
+    "interactive": "stdin_open", "no-healthcheck": "healthcheck.disable", "privileged": "privileged",
+    "oom-kill-disable": "oom_kill_disable", "read-only": "read_only", "tty": "tty",
 }  # fmt: skip
 #: Options of which the last one counts, and those that make a list.
 _SINGLE: Final = {
-    "cpus": "cpus", "hostname": "hostname", "ipc": "ipc", "memory": "mem_limit", "name": "container_name",
-    "net": "network_mode", "network": "network_mode", "pid": "pid", "platform": "platform",
-    "pull": "pull_policy", "restart": "restart", "runtime": "runtime", "shm-size": "shm_size",
-    "stop-signal": "stop_signal", "user": "user", "workdir": "working_dir",
+    "attach": "", "detach-keys": "", "cgroup-parent": "cgroup_parent", "cgroupns": "cgroup",
+    "cpu-period": "cpu_period", "cpu-quota": "cpu_quota", "cpu-shares": "cpu_shares", "cpus": "cpus",
+    "cpuset-cpus": "cpuset", "domainname": "domainname", "health-interval": "healthcheck.interval",
+    "health-retries": "healthcheck.retries", "health-start-interval": "healthcheck.start_interval",
+    "health-start-period": "healthcheck.start_period", "health-timeout": "healthcheck.timeout",
+    "hostname": "hostname", "ipc": "ipc", "log-driver": "logging.driver", "mac-address": "mac_address",
+    "memory": "mem_limit", "memory-reservation": "mem_reservation", "memory-swap": "memswap_limit",
+    "memory-swappiness": "mem_swappiness", "name": "container_name", "oom-score-adj": "oom_score_adj",
+    "pid": "pid", "pids-limit": "pids_limit", "platform": "platform", "pull": "pull_policy",
+    "restart": "restart", "runtime": "runtime", "shm-size": "shm_size", "stop-signal": "stop_signal",
+    "user": "user", "userns": "userns_mode", "uts": "uts", "workdir": "working_dir",
 }  # fmt: skip
 _LISTS: Final = {
     "add-host": "extra_hosts", "cap-add": "cap_add", "cap-drop": "cap_drop", "device": "devices",
-    "dns": "dns", "entrypoint": "entrypoint", "env": "environment", "env-file": "env_file",
-    "expose": "expose", "group-add": "group_add", "label": "labels", "publish": "ports",
+    "device-cgroup-rule": "device_cgroup_rules", "dns": "dns", "dns-opt": "dns_opt", "dns-option": "dns_opt",
+    "dns-search": "dns_search", "env": "environment", "env-file": "env_file", "expose": "expose",
+    "group-add": "group_add", "label": "labels", "link": "external_links", "publish": "ports",
     "security-opt": "security_opt", "sysctl": "sysctls", "tmpfs": "tmpfs", "volume": "volumes",
 }  # fmt: skip
+#: Options for the networks of the container, which ``_with_networks`` puts in their place.
+_OF_NETWORKS: Final = {
+    "net": "network", "network": "network", "net-alias": "aliases", "network-alias": "aliases",
+    "ip": "ipv4_address", "ip6": "ipv6_address",
+}  # fmt: skip
+#: Options whose values may begin with the current folder or the home folder.
+_PATHS: Final = frozenset({"env-file", "mount", "volume"})
+_TRUTH: Final = {"": True, "1": True, "t": True, "true": True, "0": False, "f": False, "false": False}
 
-_Service = dict[str, str | bool | list[str]]
+_Service = dict[str, Any]
 
 
 def is_docker_run(text: str) -> bool:
-    """Return whether a text begins as such a command."""
-    return _BEGINNING.match(text) is not None
+    """Return whether a text is commands of a shell among which is a ``docker run``."""
+    first = _FIRST_LINE.search(text)
+    line = re.sub(rf"\A{PROMPT}", "", first[1]) if first else ""
+    return bool(line) and not re.match(_DOCUMENT, line) and _RUN.search(text) is not None
 
 
-def to_compose(command: str) -> str:
+def to_compose(text: str) -> str:
     """Return the Compose file of a command, whose variables stay variables.
 
     Raises:
-        FaultyError: It is not one command, or has an option that is not known here.
+        FaultyError: It is not one command, or has something that cannot be read as Docker would get it.
     """
-    rest = _BEGINNING.sub("", command, count=1).rstrip()
     try:
-        words = deque(shell_words.split(_SHELL.sub(_for_compose, rest)))
-    except ValueError as fault:
-        raise FaultyError(1, str(fault)) from None
-    service, lists = _Service(), dict[str, list[str]]()
-    for option, value in _options(words):
-        if option in _LISTS:
-            lists.setdefault(_LISTS[option], []).append(value)
-        elif key := _SINGLE.get(option) or _FLAGS[option]:
-            service[key] = value if option in _SINGLE else value != "false"
+        service = _service(deque(_arguments(commands_in(text))))
+    except (ValueError, csv.Error) as fault:
+        raise FaultyError(1, re.sub(f"[{HERE}{HOME}]", "~", str(fault))) from None
+    named = service.get("container_name") or re.split("[:@]", service["image"].rpartition("/")[2])[0]
+    return "".join(_lines(to_node_name(named) or "app", service))
+
+
+def _arguments(commands: list[list[str]]) -> list[str]:
+    """Return the arguments of the one ``docker run``; others may only prepare what Compose creates."""
+    runs = []
+    for command in commands:
+        match command[1:] if command[0] == "sudo" else command:
+            case ["docker" | "podman", "run", *rest] | ["docker" | "podman", "container", "run", *rest]:
+                runs.append(rest)
+            case ["docker" | "podman", "pull", _] | ["docker" | "podman", "volume" | "network", "create", _]:
+                pass
+            case ["mkdir", *_]:
+                pass
+            case _ if runs and (command[0].startswith("-") or len(command) == 1):
+                raise ValueError("it goes on after a line that does not end in \\")
+            case _:
+                raise ValueError(f"only docker run can be read, so leave out  {' '.join(command[:3])[:60]}")
+    if len(runs) != 1:
+        raise ValueError(f"it has {len(runs)} docker run commands: paste one, or write a Compose file")
+    return runs[0]
+
+
+def _service(words: deque[str]) -> _Service:
+    service, networks = _Service(), dict[str, list[str]]()
+    for option, typed in _options(words):
+        value = _path(option, typed)
+        if option in _OF_NETWORKS:
+            networks.setdefault(_OF_NETWORKS[option], []).append(value)
+        elif option in _LISTS:
+            service.setdefault(_LISTS[option], []).append(value)
+        elif option in _READERS:
+            _READERS[option](service, value)
+        elif option in _SINGLE:
+            _put(service, _SINGLE[option], value)
+        else:
+            _flag(service, option, value)
     if not words:
-        raise FaultyError(1, "it names no image")
-    image = words.popleft()
-    name = to_node_name(str(service.get("container_name") or re.split("[:@]", image.rpartition("/")[2])[0]))
-    return "".join(_lines(name or "app", {"image": image, **service, **lists}, [*words]))
-
-
-def _for_compose(found: re.Match[str]) -> str:
-    """Return a piece of a command so that Compose finds variables where a shell would."""
-    piece = found[0]
-    if piece[0] == '"':
-        return _IN_QUOTES.sub(_for_compose, piece)
-    if piece[0] == "'":
-        return piece.replace("$", "$$")
-    if piece[0] == "\\":
-        return "" if piece[-1] == "\n" else "$$" if piece == "\\$" else piece
-    if piece[0] == "$":
-        return "."
-    where = "a line that does not end in \\" if piece == "\n" else piece
-    raise ValueError(f"it goes on after {where}, and only one command can be read")
+        raise ValueError("it names no image")
+    image, *command = (_path("", word) for word in words)
+    if not re.fullmatch(_IMAGE, image, re.ASCII):
+        raise ValueError(f"{image[:60]!r} stands where the image belongs, and is no name of an image")
+    return _with_networks({"image": image, **service, **({"command": command} if command else {})}, networks)
 
 
 def _options(words: deque[str]) -> Iterator[tuple[str, str]]:
     """Take the options from the beginning of ``words``; yield each by its long name, with its value."""
     while words and words[0].startswith("-"):
         typed = words.popleft()
+        if typed == "--":
+            return
         if typed.startswith("--"):
             option, has_value, value = typed[2:].partition("=")
         else:
@@ -102,37 +141,139 @@ def _options(words: deque[str]) -> Iterator[tuple[str, str]]:
                 start += 1
             typed = f"-{typed[start:]}"
             option, value = _SHORT.get(typed[1:2], ""), typed[2:].removeprefix("=")
-            has_value = value
-        if not any(option in table for table in (_FLAGS, _SINGLE, _LISTS)):
+            has_value = typed[2:]
+        if not any(option in table for table in (_FLAGS, _SINGLE, _LISTS, _OF_NETWORKS, _READERS)):
             shown = typed.partition("=")[0][:40]
-            raise FaultyError(
-                1, f"the option {shown} is not known here: leave it out, and add it to the result"
+            key = "volumes_from  between services of one file" if option == "volumes-from" else ""
+            raise ValueError(
+                f"the option {shown} is not known here: leave it out{key and f', or write  {key}'}"
             )
         if option not in _FLAGS and not has_value:
             if not words:
-                raise FaultyError(1, f"the option {typed} has no value")
+                raise ValueError(f"the option {typed} has no value")
             value = words.popleft()
         yield option, value
 
 
-def _lines(name: str, service: _Service, command: list[str]) -> Iterator[str]:
-    network, mounts = str(service.get("network_mode", "")), service.get("volumes")
-    is_named = network and network not in {"host", "none", "bridge"} and ":" not in network
-    if is_named:
-        del service["network_mode"]
-        service["networks"] = [network]
-    yield f"name: {json.dumps(name)}\nservices:\n  {json.dumps(name)}:\n"
-    for key, value in (service | ({"command": command} if command else {})).items():
-        if isinstance(value, list):
+def _path(option: str, value: str) -> str:
+    """Return a value with the current folder and the home folder as Compose writes them."""
+    if option in _PATHS:
+        start = r"(\A|(?<=source=)|(?<=src=))"
+        value = re.sub(rf"{start}{HOME}", "~", re.sub(rf"{start}{HERE}(?=[/:,]|\Z)", ".", value))
+    if HERE in value or HOME in value:
+        raise ValueError(f"only a shell knows the folder in {value[:60]}: write its whole path")
+    return value
+
+
+def _put(service: _Service, key: str, value: object) -> None:
+    """Set a key, which may lie in a map: ``healthcheck.test``."""
+    outer, _, inner = key.rpartition(".")
+    if key:
+        (service.setdefault(outer, {}) if outer else service)[inner] = value
+
+
+def _flag(service: _Service, option: str, value: str) -> None:
+    if value.lower() not in _TRUTH:
+        raise ValueError(f"--{option} can be true or false, not {value[:40]!r}")
+    if option == "publish-all" and _TRUTH[value.lower()]:
+        raise ValueError("the option -P publishes ports that only the image knows: name each with -p 8080:80")
+    _put(service, _FLAGS[option], _TRUTH[value.lower()])
+
+
+def _fields(value: str) -> dict[str, str]:
+    """Return the pairs in ``type=bind,source=/a,readonly``."""
+    pairs = (field.partition("=") for field in next(csv.reader([value]), []))
+    return {name.lower(): text for name, _, text in pairs}
+
+
+def _mount(service: _Service, value: str) -> None:
+    keys = {
+        "type": "type", "source": "source", "src": "source", "target": "target", "destination": "target",
+        "dst": "target", "readonly": "read_only", "ro": "read_only", "consistency": "",
+        "bind-propagation": "bind.propagation", "volume-nocopy": "volume.nocopy",
+        "volume-subpath": "volume.subpath", "tmpfs-size": "tmpfs.size",
+    }  # fmt: skip
+    mount: _Service = {"type": "volume"}
+    for name, text in _fields(value).items():
+        is_switch = name in {"readonly", "ro", "volume-nocopy"}
+        if name not in keys or (is_switch and text.lower() not in _TRUTH):
+            raise ValueError(f"{name[:40]} of --mount is not known here with this value: leave it out")
+        _put(mount, keys[name], _TRUTH[text.lower()] if is_switch else text)
+    if "target" not in mount:
+        raise ValueError("--mount names no target")
+    service.setdefault("volumes", []).append(mount)
+
+
+def _gpus(service: _Service, value: str) -> None:
+    fields = _fields(value)
+    request: _Service = {"capabilities": ["gpu"]}
+    if "device" in fields:
+        request["device_ids"] = fields["device"].split(",")
+    else:
+        request["count"] = fields.get("count") or next(
+            (name for name, text in fields.items() if not text), "1"
+        )
+    service["deploy"] = {"resources": {"reservations": {"devices": [request]}}}
+
+
+def _ulimit(service: _Service, value: str) -> None:
+    if not (found := re.fullmatch(r"([a-z]+)=(-?[0-9]{1,19})(?::(-?[0-9]{1,19}))?", value)):
+        raise ValueError(f"--ulimit {value[:40]} has to look like nofile=1024:4096")
+    _put(service, f"ulimits.{found[1]}", {"soft": int(found[2]), "hard": int(found[3] or found[2])})
+
+
+def _log_option(service: _Service, value: str) -> None:
+    name, _, text = value.partition("=")
+    service.setdefault("logging", {}).setdefault("options", {})[name] = text
+
+
+#: Options whose values have another form in Compose.
+_READERS: Final[Mapping[str, Callable[[_Service, str], None]]] = {
+    "entrypoint": lambda service, value: _put(service, "entrypoint", [value] if value else []),
+    "gpus": _gpus,
+    "health-cmd": lambda service, value: _put(service, "healthcheck.test", ["CMD-SHELL", value]),
+    "log-opt": _log_option,
+    "mount": _mount,
+    "stop-timeout": lambda service, value: _put(service, "stop_grace_period", f"{value}s"),
+    "ulimit": _ulimit,
+}
+
+
+def _with_networks(service: _Service, options: Mapping[str, list[str]]) -> _Service:
+    names = [name for name in options.get("network", ()) if name != "default"]
+    modes = [name for name in names if name in {"host", "none", "bridge"} or ":" in name]
+    details = {
+        key: values if key == "aliases" else values[-1] for key, values in options.items() if key != "network"
+    }
+    if any("=" in name for name in names) or (modes and len(names) > 1):
+        raise ValueError("this form of --network is not known here: name one network in each")
+    if details and (modes or not names):
+        raise ValueError("--network-alias and --ip need a --network of your own")
+    if modes or not names:
+        return service | ({"network_mode": modes[0]} if modes else {})
+    return service | {"networks": {name: {} for name in names} | {names[0]: details} if details else names}
+
+
+def _lines(name: str, service: _Service) -> Iterator[str]:
+    yield f"name: {_quoted(name)}\nservices:\n  {_quoted(name)}:\n"
+    for key, value in service.items():
+        if value and isinstance(value, list):
             yield f"    {key}:\n" + "".join(f"      - {_quoted(item)}\n" for item in value)
         else:
             yield f"    {key}: {_quoted(value)}\n"
-    named = (re.match(r"(\w[\w.-]*):", mount) for mount in (mounts if isinstance(mounts, list) else ()))
-    if volumes := dict.fromkeys(found[1] for found in named if found):
+    if volumes := dict.fromkeys(filter(None, map(_volume_of, service.get("volumes", ())))):
         yield "volumes:\n" + "".join(f"  {_quoted(volume)}:\n" for volume in volumes)
-    if is_named:
-        yield f"networks:\n  {_quoted(network)}:\n    external: true\n"
+    if networks := dict.fromkeys(service.get("networks", ())):
+        yield "networks:\n" + "".join(f"  {_quoted(network)}:\n    external: true\n" for network in networks)
 
 
-def _quoted(value: str | bool) -> str:
+def _volume_of(mount: str | _Service) -> str:
+    """Return the name of the volume that an entry of ``volumes`` mounts; empty for anything else."""
+    if isinstance(mount, dict):
+        return str(mount.get("source", "")) if mount["type"] == "volume" else ""
+    found = re.match(r"(\w[\w.-]*):", mount)
+    return found[1] if found else ""
+
+
+def _quoted(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)

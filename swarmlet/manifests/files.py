@@ -37,6 +37,10 @@ class LocalPaths(Protocol):
         """Return why a folder cannot be brought to a node; empty when it can."""
         ...
 
+    def left_out(self, path: str) -> list[str]:
+        """Return the paths in a folder that do not arrive on a node."""
+        ...
+
     def whole(self, path: str) -> str:
         """Return a path without ``~``; one beside the file as the user's shell needs it."""
         ...

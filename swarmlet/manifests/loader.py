@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swarmlet.errors import usage_error
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.bundle import Bundle, Droppable, Format
-from swarmlet.manifests.compose import to_deploy_file
+from swarmlet.manifests.compose import refusals, to_deploy_file
 from swarmlet.manifests.compose.project import Project, read_first
 from swarmlet.manifests.deploy_file import scripts, sources
 from swarmlet.manifests.deploy_file.workloads import count_workloads, parse_workloads
@@ -76,10 +76,8 @@ def _from_first_file(
     name = files.shown(path)
     root, faults = read_first(files.contents[path], "" if path == "-" else path, budget)
     if to_deploy_file.is_compose(root):
-        project = Project(
-            files, (root, faults), budget, environment, facts, adopts=options.adopt, in_place=options.in_place
-        )
-        return _from_compose(project, files, options)
+        project = Project(files, (root, faults), budget, environment, facts, options)
+        return _from_compose(project, files, facts)
     if options.for_compose:
         raise usage_error(
             f"{options.for_compose} is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
@@ -105,8 +103,11 @@ def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune
     return Bundle(Format.DEPLOY_FILE, uploads, (request,), requirements=needed, faults=faults)
 
 
-def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundle:
+def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle:
+    options = project.options
+    unknown = refusals.unknown_names(project.root, options.without)
     converted = _converted(project, files.folder, options.without)
+    named = {} if options.build else {name: one for name, one in converted.builds.items() if one.image}
     secrets = project.values_of(converted.secrets, converted.faults)
     bundle = _from_deploy_file(converted.root, converted.faults, files.folder, prune=options.prune)
     is_together = options.adopt or text_of(parts_of(project.root).get("x-together")).lower() == "true"
@@ -127,9 +128,14 @@ def _from_compose(project: Project, files: Files, options: LoadOptions) -> Bundl
             ),
         ),
         secrets=secrets,
-        builds=converted.builds,
-        warnings=[f"{notice.place(name)} {notice.text}" for notice in to_deploy_file.grouped(converted.lost)],
+        builds={name: build for name, build in converted.builds.items() if name not in named},
+        spare_builds=named if named and not options.adopt and facts.can_build else {},
+        warnings=[
+            *(f"--without {word} has no effect: {name} has no such key or service" for word in unknown),
+            *(f"{notice.place(name)} {notice.text}" for notice in to_deploy_file.grouped(converted.lost)),
+        ],
         droppable=_droppable(project, bundle.faults) if bundle.faults else Droppable(),
+        as_privileged=_as_privileged(project, files.folder, bundle.faults) if bundle.faults else None,
         compose_files=project.paths,
         included=project.named,
     )
@@ -144,6 +150,19 @@ def _converted(project: Project, folder: Folder, without: Collection[str]) -> to
         faults = [*converted.faults, *unread, *invalid]
         if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
             return converted
+
+
+def _as_privileged(project: Project, folder: Folder, faults: Collection[Fault]) -> Droppable | None:
+    """Return what stays refused with the option ``privileged``; ``None`` if that allows none of them."""
+    if project.options.privileged:
+        return None
+    project.options = project.options._replace(privileged=True)
+    converted = _converted(project, folder, project.options.without)
+    project.values_of(converted.secrets, converted.faults)
+    rest = _from_deploy_file(converted.root, converted.faults, folder, prune=False).faults
+    if {*faults} <= {*rest}:
+        return None
+    return _droppable(project, rest) if rest else Droppable(is_all=True)
 
 
 def _droppable(project: Project, faults: Collection[Fault]) -> Droppable:

@@ -16,6 +16,9 @@ class LoadOptions(NamedTuple):
     spread: bool = False
     adopt: bool = False
     in_place: bool = False
+    privileged: bool = False
+    build: bool = False
+    use_shared: bool = False
 
     @property
     def for_compose(self) -> str:

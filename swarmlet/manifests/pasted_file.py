@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from swarmlet.manifests import docker_run
 from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.manifests.document import Fault, FaultyError
@@ -37,7 +40,7 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     files = Files(["-"], {"-": data}, folder, unnamed="line")
     if any_manifest([data]):
         return _of_manifests(files, facts, pasted.project)
-    bundle = load_file(files, {}, facts, LoadOptions())
+    bundle = load_file(files, {}, facts, LoadOptions(privileged=bool(pasted.privileged)))
     faults = [*bundle.faults]
     faults += (
         needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
@@ -48,9 +51,17 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     if folder.mounted:
         warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
     if faults:
-        return TranslationView(faults=_views(faults), warnings=tuple(warnings), compose=compose)
+        needs_privileges = bundle.as_privileged is not None
+        return TranslationView(
+            faults=_views(faults),
+            warnings=tuple(warnings),
+            compose=compose,
+            needs_privileges=needs_privileges,
+        )
     return TranslationView(
-        request=with_kinds(bundle.requests[0], lambda: facts.nodes),
+        request=with_kinds(
+            replace(bundle.requests[0], privileged=pasted.privileged or UNSET), lambda: facts.nodes
+        ),
         warnings=tuple(warnings),
         compose=compose,
         secrets=dict(bundle.secrets),

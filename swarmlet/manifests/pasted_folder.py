@@ -60,6 +60,9 @@ class PastedFolder:
     def trouble(self, path: str) -> str:
         return _NO_FOLDER
 
+    def left_out(self, path: str) -> list[str]:
+        return []
+
     def whole(self, path: str) -> str:
         return posixpath.normpath(path)
 

@@ -190,3 +190,9 @@ def look_alike_in(line: str) -> str:
     """Return the name of the first character in a line that only looks like one of ASCII; else nothing."""
     found = re.search(f"[{PASTED_BLANKS}{_TYPOGRAPHIC}{DASHES}\uff1a\uff0c]", line)
     return "" if found is None else f"U+{ord(found[0]):04X} ({unicodedata.name(found[0]).lower()})"
+
+
+def quotation_mark_in(text: str) -> str:
+    """Return the name of the first typographic quotation mark in a text; else nothing."""
+    found = re.search(f"[{_TYPOGRAPHIC}]", text)
+    return "" if found is None else look_alike_in(found[0])

@@ -9,6 +9,8 @@ from swarmlet.model.address import Address
 
 _GATEWAY = 0x2
 _UP = 0x1
+#: The shortest prefix of a route that leads to a network, and not to the internet.
+_WIDEST_ROUTE = 8
 
 
 class Route(NamedTuple):
@@ -80,3 +82,17 @@ def is_worth_a_try(address: Address) -> bool:
     if isinstance(ip, ipaddress.IPv4Address) and int(ip) == 0xFFFFFFFF:
         return False
     return not (ip.is_multicast or ip.is_unspecified or ip.is_loopback)
+
+
+def routed_networks(trie: str | None) -> list[str]:
+    """Return the IPv4 networks to which any table of /proc/net/fib_trie has a route.
+
+    Default routes are left out, also the two halves with which a VPN replaces one.
+    """
+    networks, address = list[str](), ""
+    for words in map(str.split, (trie or "").splitlines()):
+        if words[:1] == ["|--"]:
+            address = words[-1]
+        elif words[2:3] == ["UNICAST"] and words[0][1:].isdecimal() and int(words[0][1:]) >= _WIDEST_ROUTE:
+            networks.append(address + words[0])
+    return networks

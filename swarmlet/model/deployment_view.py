@@ -30,6 +30,7 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     the published ports that the coordinator could not open now, with the reasons, and ``domains`` has the
     addresses of the workload's domains, each with why the proxy would not serve it now. ``left_volumes``
     are those that it no longer mounts; they keep their data. ``remedy`` is the advice if no node takes it.
+    ``privileges`` lists the access that it gets to its host.
     """
 
     name: str
@@ -44,6 +45,7 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     domains: dict[str, str] = msgspec.field(default_factory=dict)
     left_volumes: tuple[str, ...] = ()
     remedy: str = ""
+    privileges: tuple[str, ...] = ()
 
 
 class DeploymentView(View, frozen=True, kw_only=True):

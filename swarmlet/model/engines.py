@@ -61,6 +61,7 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         architecture: The architecture of its containers, named as a node's; empty when it is unknown.
         is_old: Whether one answers that is too old to be used.
         closed: A name of ``features.CLOSED_ENGINES`` if there is one that the agent's user may not use.
+        privileged: Whether the node's owner allows privileged containers.
     """
 
     version: str | None = None
@@ -68,6 +69,7 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     architecture: str = ""
     is_old: bool = False
     closed: str = ""
+    privileged: bool = False
 
 
 def usual_sockets(uid: int) -> tuple[str, ...]:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.spec import SAFE_SYSCTLS, ContainerOptions, Isolation, Mode, Network, is_root
 from swarmlet.model.steps import scratch_with_files
-from swarmlet.model.workload import Kind, WorkloadSpec, host_ports, stays_failed
+from swarmlet.model.workload import Kind, WorkloadSpec, host_access, host_ports, stays_failed
 
 
 class Feature(NamedTuple):
@@ -141,6 +141,15 @@ PROXY: Final = "proxy"
 #: Blocks containers from the credentials that clouds give to their machines.
 APART: Final = "apart"
 
+#: Heeds ``Assignment.host_paths`` and ``Assignment.file_capabilities``.
+START_DETAILS: Final = "start-details"
+
+#: Heeds ``ImageTarget.remove``.
+REMOVES_IMAGES: Final = "removes-images"
+
+#: Runs privileged containers. An agent names this only while its owner allows them.
+PRIVILEGED: Final = "privileged"
+
 
 def needs_network_apart(spec: WorkloadSpec) -> bool:
     """Return whether a container needs a network that does not reach the credentials of a cloud."""
@@ -166,6 +175,8 @@ def _starts_exactly(spec: WorkloadSpec) -> bool:
 
 def network_rights(spec: WorkloadSpec) -> tuple[str, ...]:
     """Return the capabilities of a node that a workload needs for its network (``tokens/claims.py``)."""
+    if host_access(spec):  # it can take them anyway
+        return ()
     rights = ("host-network",) if spec.network is Network.HOST else ()
     options = spec.container or ContainerOptions()
     return (*rights, "net-admin") if options.net_admin or options.sysctls.keys() - SAFE_SYSCTLS else rights
@@ -177,8 +188,9 @@ def begins_as_root(spec: WorkloadSpec) -> bool:
 
 
 def needs_root(spec: WorkloadSpec) -> bool:
-    """Return whether a workload or one of its steps asks to run as root."""
-    return begins_as_root(spec) or any(step.user and is_root(step.user) for step in spec.before or ())
+    """Return whether a workload or one of its steps asks to run as root, and is not privileged anyway."""
+    has_root_step = any(step.user and is_root(step.user) for step in spec.before or ())
+    return (begins_as_root(spec) or has_root_step) and not host_access(spec)
 
 
 #: The beginnings of paths of secrets in a process's own directory, or within a container's other secrets.
@@ -322,7 +334,10 @@ FEATURES: tuple[Feature, ...] = (
         "way to find devices by their paths",
         lambda spec: any("/" in device for device in spec.devices),
     ),
-    Feature("folders", "folders for containers (SWARM_FOLDERS)", lambda spec: bool(spec.folders)),
+    Feature("folders", "shared folders", lambda spec: bool(spec.folders)),
+    Feature(START_DETAILS, "way to check the paths of shared folders", _none),
+    Feature(REMOVES_IMAGES, "way to remove images", _none),
+    Feature(PRIVILEGED, "permission for privileged containers", lambda spec: bool(host_access(spec))),
     Feature("schedules", "schedules", lambda spec: spec.schedule is not None),
     Feature(TRIGGERS, "runs of a schedule out of turn", _none),
     Feature("python", "workloads that are Python", lambda spec: spec.kind is Kind.PYTHON),
@@ -399,9 +414,9 @@ def _all_names() -> tuple[str, ...]:
 
 def with_engine_flags(features: Collection[str], engine: EngineReport) -> tuple[str, ...]:
     """Return an agent's features with those that describe its current container engine."""
-    others = {*features} - {MAPS_ROOT, *CLOSED_ENGINES}
-    closed = {engine.closed}.intersection(CLOSED_ENGINES)
-    return supported({*others, *closed, *([MAPS_ROOT] if engine.maps_root else [])})
+    flags = {MAPS_ROOT: engine.maps_root, PRIVILEGED: engine.privileged}
+    flags |= {name: name == engine.closed for name in CLOSED_ENGINES}
+    return supported({*features} - flags.keys() | {name for name, is_set in flags.items() if is_set})
 
 
 def needs(spec: WorkloadSpec) -> tuple[Feature, ...]:

@@ -1,7 +1,7 @@
-"""Folders that an owner lends to containers by name: films, papers, pictures. Pure.
+"""Folders that an owner shares with containers: films, papers, pictures. Pure.
 
-The owner lists names and paths in ``SWARM_FOLDERS``. A container that asks for a name finds that folder, and
-nothing else of the device.
+The owner lists them with ``swarmlet share``, or in ``SWARM_FOLDERS``. A container that asks for a name finds
+that folder, and nothing else of the device.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class FoundFolder(NamedTuple):
         unseen: Whether only the engine can see it.
         label: Its label, where SELinux confines containers; only the doctor reads it.
         is_away: Whether the trouble is that its disk is not mounted.
+        is_missing: Whether the trouble is that it does not exist.
     """
 
     trouble: str = ""
@@ -57,6 +58,12 @@ class FoundFolder(NamedTuple):
     unseen: bool = False
     label: str = ""
     is_away: bool = False
+    is_missing: bool = False
+
+
+def share_command(*entries: str) -> str:
+    """Return the command that shares folders on a node; an entry is ``[NAME=]PATH[:ro]``."""
+    return shlex.join(["swarmlet", "share", *entries])
 
 
 def why_denied(folder: ListedFolder, label: str) -> tuple[str, str] | None:

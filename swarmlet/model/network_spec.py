@@ -33,6 +33,10 @@ DOMAIN: Final = (
 )
 
 _Host = Annotated[str, limits(pattern=HOSTNAME, takes="a host name")]
+_Networks = Annotated[
+    tuple[Annotated[str, limits(max_length=64, takes="an IP address or a network")], ...],
+    limits(max_length=64),
+]
 
 
 class ServicePort(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -52,6 +56,7 @@ class Service(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         cluster_ip: The address that its manifest has chosen; ``None`` as a text if it is headless.
         unready: Whether replicas that are not ready get connections too.
         udp: Whether it has ports of UDP, which only the names of an engine lead to.
+        replica: The one replica that it selects, by the name or the index of a StatefulSet's pod.
     """
 
     name: Called
@@ -59,6 +64,7 @@ class Service(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     cluster_ip: Annotated[str, limits(max_length=15, takes="an IPv4 address, or None")] = ""
     unready: bool = False
     udp: bool = False
+    replica: Annotated[int, limits(ge=0, le=999_999)] | None = None
 
     @property
     def is_headless(self) -> bool:
@@ -111,10 +117,7 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     ] = "/"
     exact: bool = False
     port: PortNumber | None = None
-    visitors: Annotated[
-        tuple[Annotated[str, limits(max_length=64, takes="an IP address or a network")], ...],
-        limits(max_length=64),
-    ] = msgspec.field(default=(), name="from")
+    visitors: _Networks = msgspec.field(default=(), name="from")
     certificate: Called | None = None
     key: Called | None = None
     upstream: Upstream = Upstream.HTTP
@@ -133,6 +136,8 @@ class Proxy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         authority: The address of an ACME directory; by default Caddy chooses.
         authority_root: The certificate by which that server is trusted, as PEM.
         email: The address that the authority gets.
+        behind: The addresses of proxies in front of it, such as a tunnel or a CDN, whose headers it trusts.
+        private: Further domains that count as private, with all names below them.
     """
 
     authority: Annotated[
@@ -142,3 +147,12 @@ class Proxy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     email: Annotated[
         str, limits(max_length=254, pattern=r"\A([^\s@{}]+@[^\s@{}]+)?\Z", takes="an address for mail")
     ] = ""
+    behind: _Networks = ()
+    private: Annotated[
+        tuple[Annotated[str, limits(pattern=DOMAIN, takes="a domain in small letters, as fritz.box")], ...],
+        limits(max_length=MOST_DOMAINS),
+    ] = ()
+
+    def is_private(self, name: str) -> bool:
+        """Return whether a domain is private by its ending, or by this proxy's setting."""
+        return is_private(name) or any(f".{name}".endswith(f".{ending}") for ending in self.private)

@@ -16,12 +16,13 @@ class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/deployments/translation``: a Compose file, a deploy file, manifests or ``docker run``.
 
     ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder, or
-    for the namespace of manifests.
+    for the namespace of manifests. ``privileged`` is the option of ``stratoswarm deploy``.
     """
 
     text: _Text
     variables: _Text = ""
     project: Name = ""
+    privileged: bool | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""
@@ -47,6 +48,7 @@ class TranslationView(View, frozen=True, kw_only=True):
         compose: The Compose file that a ``docker run`` stands for; the lines of faults are its lines.
         secrets: The secrets to set before the request, by name.
         contents: The files to upload before the request, by digest.
+        needs_privileges: Whether ``privileged`` would allow some of the faults.
     """
 
     request: DeployRequest | None = None
@@ -56,6 +58,7 @@ class TranslationView(View, frozen=True, kw_only=True):
     compose: str = ""
     secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
     contents: dict[str, bytes] = msgspec.field(default_factory=dict)
+    needs_privileges: bool = False
 
 
 class FileView(View, frozen=True, kw_only=True):

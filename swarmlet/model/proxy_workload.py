@@ -15,7 +15,8 @@ from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 #: Its application, and its name there.
 APP: Final = "swarmlet-domains"
 NAME: Final = "domains"
-IMAGE: Final = "docker.io/library/caddy:2.11"
+#: The release that the tests run (``scripts/caddy.sh``): later ones drop some headers.
+IMAGE: Final = "docker.io/library/caddy:2.11.2"
 
 
 def proxy_socket(port: int) -> str:

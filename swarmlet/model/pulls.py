@@ -76,8 +76,12 @@ class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """One line of ``POST /v1/deployments/images``; the last one has ``found``."""
+    """One line of ``POST /v1/deployments/images``; the last one has ``found``.
+
+    ``missing`` has the workloads that will wait for their images, because no registry answers.
+    """
 
     arriving: tuple[Arriving, ...] = ()
     warnings: tuple[str, ...] = ()
     found: tuple[Finding, ...] | None = None
+    missing: tuple[str, ...] = ()

@@ -13,7 +13,7 @@ from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode
-from swarmlet.model.workload import WorkloadFields, WorkloadSpec, secrets_in_variables
+from swarmlet.model.workload import WorkloadFields, WorkloadSpec, host_access, secrets_in_variables
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
 _REQUESTED: Final = tuple(
@@ -26,6 +26,7 @@ def deployment_of(specs: Sequence[WorkloadSpec], found: Iterable[Finding] = ()) 
     own_names = {spec.name: spec.own_name for spec in specs}
     workloads = tuple(_request_of(spec, own_names) for spec in specs)
     request = DeployRequest(app=specs[0].app, workloads=workloads, found=tuple(found))
+    request = replace(request, privileged=any(map(host_access, specs)) or UNSET)
     pulled = next((spec.pulled for spec in specs if spec.pulled and spec.pulled.every), None)
     return request if pulled is None else replace(request, every=pulled.every, timezone=pulled.timezone)
 
@@ -65,8 +66,8 @@ def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitReque
 def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> DeployRequest:
     """Return the request for a copy of an application that changes nothing outside itself.
 
-    It pulls no images and makes no backups by itself, gets no visitors of domains, and only reads lent
-    folders. ``images`` has its own names for pushed images.
+    It pulls no images and makes no backups by itself, gets no visitors of domains, is not privileged, and
+    only reads shared folders. ``images`` has its own names for pushed images.
     """
     workloads = tuple(
         replace(
@@ -82,6 +83,7 @@ def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> Dep
             backup=BackupPolicy(workload.backup.command)
             if workload.backup and workload.backup.command
             else UNSET,
+            container=workload.container and replace(workload.container, host=None),
             domains=UNSET,
             proxy=UNSET,
         )
@@ -103,6 +105,9 @@ def differences_of_copy(request: DeployRequest) -> list[str]:
         ),
         f"the copy can only read the lent folders of the original: {', '.join(folders)}": folders,
         f"the copy has no domains, so that visitors stay with the original: {few(domains, 5)}": domains,
+        "the copy is not privileged, so that it cannot change its host": any(
+            map(host_access, request.workloads)
+        ),
         "the copy is not the proxy of the cluster's domains": any(
             workload.proxy for workload in request.workloads
         ),

@@ -165,6 +165,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     variables that the file has as numbers or truth values: new ones get Compose's spelling.
 
     The workloads that ``idle`` names get no replicas; those that have some already stay as they are.
+
+    Only with ``privileged`` may a workload get access to its host that it does not have yet.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -186,6 +188,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
         | UnsetType
     ) = UNSET
     idle: Annotated[tuple[Name, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
+    privileged: Annotated[bool, limits(flag="--privileged")] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -104,6 +104,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         cause: The cause of the failure in ``reason``.
         dropped: Why the workload has left its application.
         probation: Goes on if the newest version is rolled back.
+        ipv4_version: The version that was deployed before 0.3.0, whose published ports stay closed to IPv6.
     """
 
     revision: int = 0
@@ -137,6 +138,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     cause: Cause | UnsetType = UNSET
     dropped: Dropped | None = None
     probation: Probation | None = None
+    ipv4_version: int | None = None
 
     @property
     def active(self) -> bool:

@@ -334,12 +334,14 @@ class Folder(msgspec.Struct, frozen=True, gc=False):
         path: The path of the folder from the container's root.
         read_only: Whether the container may only read.
         source: The path on the node of a folder or file that is mounted in place, which nobody lends.
+        host_path: The path that the folder must have on the node, because a Compose file names that path.
     """
 
     name: Called
     path: PathFromRoot
     read_only: bool = False
     source: PathFromRoot | UnsetType = UNSET
+    host_path: PathFromRoot | UnsetType = UNSET
 
 
 class Overlap(enum.StrEnum):
@@ -449,6 +451,64 @@ TMP_BYTES: Final = 64 * 1024 * 1024
 SCRATCH_MB: Final = 1000
 
 
+class HostNamespace(enum.StrEnum):
+    """A namespace that a container can share with its host, by the key of Compose."""
+
+    CGROUP = "cgroup"
+    IPC = "ipc"
+    PID = "pid"
+    USER = "userns_mode"
+    UTS = "uts"
+
+
+class HostMount(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A path of the host system in a container; ``/var/run/docker.sock`` means the node's engine."""
+
+    source: Annotated[str, limits(max_length=1024, pattern=r"\A/[^:]*\Z", takes="a path that begins with /")]
+    path: Annotated[str, limits(max_length=1024, pattern=r"\A/[^:]+\Z", takes="a path that begins with /")]
+    read_only: bool = False
+    propagation: Annotated[
+        str, limits(pattern=r"\A(r?(shared|slave|private))?\Z", takes="a propagation such as rslave")
+    ] = ""
+
+
+_Capabilities = Annotated[
+    tuple[Annotated[str, limits(pattern=r"\A[A-Z_]{1,32}\Z", takes="a capability such as SYS_ADMIN")], ...],
+    limits(max_length=64),
+]
+_Options = Annotated[tuple[Annotated[str, limits(min_length=1, max_length=512)], ...], limits(max_length=32)]
+
+
+class HostAccess(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The access of a privileged container to its host. Such a container starts with the engine's defaults.
+
+    Attributes:
+        privileged: Whether it gets all capabilities and devices, as with ``docker run --privileged``.
+        cap_add: Capabilities beside the engine's defaults.
+        cap_drop: Those of the defaults that it does not get.
+        security_opt: Options such as ``seccomp:unconfined``.
+        device_cgroup_rules: Rules for devices, such as ``c 189:* rmw``.
+        devices: Devices that have another path in the container, as ``SOURCE:TARGET``.
+        group_add: Further groups of its user.
+        namespaces: The namespaces that it shares with the host.
+        mounts: The paths of the host system that it mounts.
+    """
+
+    privileged: bool = False
+    cap_add: _Capabilities = ()
+    cap_drop: _Capabilities = ()
+    security_opt: _Options = ()
+    device_cgroup_rules: _Options = ()
+    devices: _Options = ()
+    group_add: _Options = ()
+    namespaces: Annotated[tuple[HostNamespace, ...], limits(max_length=len(HostNamespace))] = ()
+    mounts: Annotated[tuple[HostMount, ...], limits(max_length=32)] = ()
+
+
+#: The source of a :class:`HostMount` that means the socket of the node's engine, whichever that is.
+ENGINE_SOCKET: Final = "/var/run/docker.sock"
+
+
 class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """How a container starts where that is not left to its image.
 
@@ -476,6 +536,9 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         cap_drop: Capabilities that it does without, also as root; ``ALL`` leaves it none.
         soft_ulimits: Lower values of ``ulimits`` with which processes begin.
         no_entrypoint: Whether its command runs without the image's entrypoint.
+        host: Its access to the host, which the node's owner and an administrator both have to allow.
+        file_capabilities: Whether programs get the capabilities in their files, as ``ping`` needs them. It
+            needs ``net_admin`` and a node that allows root, since setuid programs work then too.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -529,6 +592,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     ] = ()
     soft_ulimits: Ulimits = msgspec.field(default_factory=dict)
     no_entrypoint: bool = False
+    host: HostAccess | None = None
+    file_capabilities: bool = False
 
 
 def as_hashed(packed: bytes) -> bytes:

@@ -9,7 +9,7 @@ from typing import Final
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.paths import from_root
 from swarmlet.model.spec import Volume
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, host_access
 
 #: Most letters of a volume's name.
 _MOST_LETTERS: Final = 63
@@ -38,6 +38,8 @@ def declared_volumes(spec: WorkloadSpec, paths: Iterable[str]) -> tuple[Volume, 
     folders = (folder.path for folder in spec.folders or ())
     mounted = {*spec.scratch, *folders, *(volume.path for volume in spec.volumes)}
     mounted.update(file.path for file in spec.files if file.access)
+    if host := host_access(spec):
+        mounted.update(mount.path for mount in host.mounts)
     names = {volume.name for volume in spec.volumes if not volume.of}
     volumes = []
     for path in sorted({*map(from_root, paths)} - {*map(from_root, mounted)}):

@@ -7,14 +7,14 @@ workload on one node; its epoch is a fencing token that grows with every new ass
 import enum
 import re
 from collections.abc import Iterable
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, TypeVar
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.causes import Cause
 from swarmlet.model.devices import ASKED
-from swarmlet.model.names import LABEL_KEY
+from swarmlet.model.names import LABEL_KEY, to_node_name
 from swarmlet.model.network_spec import MOST_DOMAINS, Domain, PodNetwork, Proxy
 from swarmlet.model.pulls import PULL, Pulled
 from swarmlet.model.runs import Ran
@@ -30,6 +30,7 @@ from swarmlet.model.spec import (
     File,
     Folder,
     HealthCheck,
+    HostAccess,
     Isolation,
     LogsPolicy,
     Mode,
@@ -371,9 +372,12 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
         return f"WorkloadSpec({self.name!r}, {self.kind.value}, env={list(self.env)})"
 
 
+_Fields = TypeVar("_Fields", bound=WorkloadFields)
+
+
 def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     """Return the part of a specification that a node needs; the dispatcher adds a digest that came later."""
-    spec = _beside_service(spec, spec.one_off) if spec.one_off else spec
+    spec = without_start_details(_beside_service(spec, spec.one_off) if spec.one_off else spec)
     trimmed = msgspec.structs.replace(
         with_digests(spec, spec.pulled, own=not spec.pulled.since_ms) if spec.pulled else spec,
         pull=UNSET,
@@ -401,6 +405,40 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
 
 
+def without_start_details(spec: _Fields) -> _Fields:
+    """Return a workload without the fields that nodes get in an assignment, and that 0.3.0 does not know."""
+    replace = msgspec.structs.replace
+    if spec.container and spec.container.file_capabilities:
+        spec = replace(spec, container=replace(spec.container, file_capabilities=False))
+    if host_paths(spec):
+        spec = replace(spec, folders=tuple(replace(one, host_path=UNSET) for one in spec.folders or ()))
+    return spec
+
+
+def host_paths(spec: WorkloadFields) -> dict[str, str]:
+    """Return the paths that the folders of a workload must have on its node, by their names."""
+    return {folder.name: folder.host_path for folder in spec.folders or () if folder.host_path}
+
+
+def host_access(spec: WorkloadFields) -> HostAccess | None:
+    """Return the access of a privileged workload to its host; ``None`` for any other workload."""
+    return spec.container.host if spec.container else None
+
+
+def privileges_of(spec: WorkloadFields) -> tuple[str, ...]:
+    """Return each privilege of a workload in the words of Compose; all of them need a permission."""
+    host = host_access(spec)
+    if host is None:
+        return ()
+    lists = ("cap_add", "security_opt", "device_cgroup_rules", "devices", "group_add")
+    return (
+        *(["privileged"] if host.privileged else []),
+        *(f"{key}: {value}" for key in lists for value in getattr(host, key)),
+        *(f"{namespace}: host" for namespace in host.namespaces),
+        *dict.fromkeys(mount.source + (":ro" if mount.read_only else "") for mount in host.mounts),
+    ) or ("the engine's default capabilities",)
+
+
 def _beside_service(spec: WorkloadSpec, one_off: OneOff) -> WorkloadSpec:
     """Return a one-off task with its whole command, as a member of the application of its service."""
     env = dict(spec.env)
@@ -421,6 +459,22 @@ def with_digests(spec: WorkloadSpec, pulled: Pulled, *, own: bool) -> WorkloadSp
 def pinned_image(spec: WorkloadSpec) -> str | None:
     """Return the name of a workload's image: by its digest if it was pulled, which every agent can run."""
     return spec.pulled.name_for(spec.image or "") if spec.pulled and spec.pulled.digest else spec.image
+
+
+#: The start of the names that pushed and built images have in an engine.
+PUSHED_REPOSITORY: Final = "localhost/swarmlet/"
+
+
+def image_of(spec: WorkloadSpec) -> str:
+    """Return the engine's name for the image of a specification; an image of the cluster has our own name.
+
+    That name belongs to no registry, so that no engine ever looks for it elsewhere.
+    """
+    image = spec.image or ""
+    if spec.pushed is None:
+        return image
+    readable = to_node_name(image.rpartition("/")[2].partition(":")[0]) or "image"
+    return f"{PUSHED_REPOSITORY}{readable}:{spec.pushed.digest}"
 
 
 def _depends_on_mode(spec: WorkloadSpec) -> bool:
@@ -549,6 +603,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     ``published`` has the ports of a container that the coordinator leads to. They are no part of ``spec``, as
     their change restarts nothing. Nor are ``order``, and ``kept``, which says that the coordinator reads all
     of its output. The node runs at most ``at_once`` tasks of the workload at a time; the others wait there.
+    ``host_paths`` has the paths that its folders must have on the node, by their names, and
+    ``file_capabilities`` is that of its container: both count from the next start.
     """
 
     assignment_id: str
@@ -561,6 +617,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     kept: bool | UnsetType = UNSET
     order: StartOrder | UnsetType = UNSET
     at_once: int | UnsetType = UNSET
+    host_paths: dict[str, str] | UnsetType = UNSET
+    file_capabilities: bool | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

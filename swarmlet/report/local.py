@@ -25,6 +25,7 @@ _MOST_PATH = 107
 class Command(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The command of a client: ``status``, ``health``, ``settings`` or ``leave``.
 
+    ``sharing`` makes the agent report what its owner allows now, and returns that.
     The coordinator beside the agent sends ``yielding-port`` and ``give-up-port``.
     """
 

@@ -59,6 +59,18 @@ def mark(address: str, port: int, use: Use) -> socket.socket:
     return marker
 
 
+def published_here() -> list[int]:
+    """Return the TCP ports that coordinators and agents of this machine have published for other machines."""
+    ports = set[int]()
+    for columns in _rows("unix"):
+        match columns[-1].split("/"):
+            case [name, number, address, "PUBLISHED" | "NODE_PORT", _] if name == f"@{_MARK}":
+                with contextlib.suppress(ValueError):
+                    if not ip_address(bytes.fromhex(address)).is_loopback:
+                        ports.add(int(number))
+    return sorted(ports)
+
+
 def holder_of(port: int, address: str = "::", *, udp: bool = False) -> str:
     """Return `` by NAME (process N)`` for the program that has a port, or nothing if that is unknown.
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import msgspec
 
+from swarmlet.config.sharing import Sharing
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.devices import Listed
-from swarmlet.model.folders import ListedFolder
 from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.spec import HealthCheck
@@ -24,8 +24,10 @@ if TYPE_CHECKING:
     from swarmlet.model.exec_frames import Size
 
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
-#: unplugged device.
-PASSING: frozenset[str] = frozenset({*NODE_FAULTS, Code.PORT_IN_USE, Code.DEVICE_MISSING})
+#: unplugged device, a permission that the owner may give again.
+PASSING: frozenset[str] = frozenset(
+    {*NODE_FAULTS, Code.PORT_IN_USE, Code.DEVICE_MISSING, Code.PRIVILEGED_NOT_ALLOWED}
+)
 
 #: Failures of :meth:`Driver.prepare` that are no fault of the workload: all that this node lends is in use.
 WAITING: frozenset[str] = frozenset({Code.OVER_LIMIT})
@@ -75,8 +77,8 @@ class Settings(NamedTuple):
     allow_exec: bool = False
     #: Devices that the owner lends.
     devices: tuple[Listed, ...] = ()
-    #: Folders that the owner lends.
-    folders: tuple[ListedFolder, ...] = ()
+    #: Returns the shared folders, and whether privileged containers are allowed. Blocks on the disk.
+    sharing: Callable[[], Sharing] = Sharing
     #: Returns the graphics processors that workloads can use.
     gpus: Callable[[], tuple[Card, ...]] = tuple
     #: Returns whether the owner lets containers begin as root.

@@ -130,7 +130,7 @@ class Drivers:
         work.volumes = volumes.usage
         gpus, devices = Gpus(settings.gpus, node.name, ask), DeviceProvider(settings.devices, node)
         secrets = Secrets(contents.sealed, node)
-        folders = FolderProvider(settings.folders, node, settings.data_dir)
+        folders = FolderProvider(settings.sharing, node, settings.data_dir)
         folders.why_unmounted = partial(_why_unmounted, settings.data_dir, engine)
         providers = ResourceProviders((gpus, devices, folders, volumes, secrets))
 
@@ -144,7 +144,7 @@ class Drivers:
             from swarmlet.workloads.containers.images.prefetch import Fetcher  # noqa: PLC0415 - as above
 
             drivers[Kind.CONTAINER]  # closes the engine in the end
-            return Fetcher(engine(), node, deliveries(), secrets.login)
+            return Fetcher(engine(), node, deliveries(), secrets.login, settings.data_dir)
 
         @cache
         def transfers(replicas: Replicas) -> Transfers:
@@ -167,7 +167,8 @@ class Drivers:
             driver.allows_root, driver.volumes = settings.allows_root, volumes
             driver.create_member = lambda *request: drivers.create_member(*request)  # noqa: PLW0108 - set later
             driver.networks.reserved = lambda app: drivers.reserved(app)  # noqa: PLW0108 - likewise
-            driver.spool_dir = settings.data_dir
+            driver.allows_privileged = lambda: settings.sharing().privileged
+            driver.data_dir = settings.data_dir
             drivers.layers, work.layers = driver.layers, driver.layers.usage
             if settings.limits.cpu_cores is not None:
                 driver.sharing.processes = lambda: tuple(processes.running.values())

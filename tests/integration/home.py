@@ -127,13 +127,15 @@ class Home(World):
         return ""
 
 
-def socket_on(host: Host | None, kind: int = socket.SOCK_STREAM) -> socket.socket:
+def socket_on(
+    host: Host | None, kind: int = socket.SOCK_STREAM, family: int = socket.AF_INET
+) -> socket.socket:
     """Return a new socket of a machine."""
 
     def made() -> socket.socket:
         if host is not None:
             host.enter()
-        return socket.socket(type=kind)
+        return socket.socket(family, kind)
 
     with ThreadPoolExecutor(1) as thread:  # only this thread enters, and it ends
         return thread.submit(made).result()

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import urllib.request
 from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -20,7 +22,10 @@ from tests.integration.stand_ins import PROBE, SHELL, Services, files_of
 #: The address that ``scripts/engines.sh`` gives its namespace.
 _MACHINE = "192.0.2.2"
 #: Parts of a device, which hold no data of a service.
-_OF_DEVICE = ("/dev", "/etc/localtime", "/etc/timezone", "/lib/modules", "/proc", "/run", "/sys", "/var/run")
+_OF_DEVICE = (
+    "/dev", "/etc/localtime", "/etc/timezone", "/lib/modules", "/proc", "/run", "/sys", "/var/lib/docker",
+    "/var/run",
+)  # fmt: skip
 
 
 def comes_true(condition: Callable[[], object], deadline_s: float) -> bool:
@@ -86,6 +91,19 @@ class Application:
             actual = oracle.of_ours(self._engine.inspect_container(self._ids[name]), spec)
             yield from oracle.untold(name, expected, actual, notices, without)
 
+    def domains(self, urls: Collection[str]) -> Iterator[str]:
+        """Let each service answer at port 80, and yield the addresses that lead to none."""
+        for name in self._services if self._runs() else ():
+            self._run(name, "echo page >/tmp/index.html; /bin/busybox httpd -h /tmp")
+
+        def answers(url: str) -> bool:
+            request = urllib.request.Request(f"http://{_MACHINE}", headers={"Host": url.split("/")[2]})
+            with contextlib.suppress(OSError), urllib.request.urlopen(request, timeout=15) as page:  # noqa: S310
+                return page.read() == b"page\n"
+            return False
+
+        yield from (f"domain {url}" for url in urls if not comes_true(partial(answers, url), 30))
+
     def _runs(self, but: Collection[str] = ()) -> bool:
         """Wait until all services run in other containers than ``but``; let the jobs succeed."""
 
@@ -139,8 +157,16 @@ class Application:
             if user in {"0", "root"} and not service.get("read_only"):
                 yield "writes", "touch /written"
                 yield "root", "chown app /written && su app -c true"
+        yield from self._host_checks(service)
+
+    def _host_checks(self, service: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         if "netadmin" in self._needs and "NET_ADMIN" in service.get("cap_add", ()):
             yield "netadmin", "ip link set lo up mtu 65536"
+        if "never:privileged" in self._needs and service.get("privileged"):
+            yield "privileged", "mount -t tmpfs none /dev/shm && umount /dev/shm"
+        for mount in service.get("volumes", ()) if "never:socket" in self._needs else ():
+            if mount.get("source", "").endswith("docker.sock"):
+                yield "socket", f"[ -S {quote(mount['target'])} ]"
         if "hostnet" in self._needs and service.get("network_mode") == "host":
             yield "hostnet", f"[ $(readlink /proc/self/ns/net) = '{Path('/proc/self/ns/net').readlink()}' ]"
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
+import os
 import subprocess
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 import docker
+import pytest
 
 from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.manifests.budget import Budget
@@ -17,6 +19,7 @@ from swarmlet.manifests.compose.project import Project, read_first
 from swarmlet.manifests.compose.to_deploy_file import Converted
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.files import Files
+from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.spec import ROOT_CAPABILITIES
 from tests.unit.manifests.test_loader import EmptyCluster
 
@@ -133,7 +136,7 @@ def converted(file: Path) -> Converted:
     """Return what becomes of a file, with a notice for each place."""
     files = Files([str(file)], {str(file): file.read_bytes()}, LocalFolder(str(file.parent)))
     first = read_first(file.read_bytes(), file.name, Budget())
-    return Project(files, first, Budget(), {}, EmptyCluster()).converted()
+    return Project(files, first, Budget(), {}, EmptyCluster(), LoadOptions()).converted()
 
 
 def is_row(notice: Fault) -> bool:
@@ -142,6 +145,13 @@ def is_row(notice: Fault) -> bool:
 
 def key_of(notice: Fault) -> str:
     return notice.path.split(".")[2].partition("[")[0]
+
+
+def needs_compose() -> None:
+    """Skip a test without root or without today's Docker Compose."""
+    version = subprocess.run("docker-compose version --short", shell=True, capture_output=True, check=False)  # noqa: S602
+    if version.returncode or version.stdout.startswith(b"1.") or os.geteuid():
+        pytest.skip("needs root and Docker Compose 2 or newer: use scripts/engines.sh")
 
 
 def compose(folder: Path, *words: str) -> None:

@@ -56,9 +56,10 @@ def prepare(folder: Path, engine: docker.APIClient, probe: Path) -> Services:
     changes = ['ENTRYPOINT ["/bin/sh"]', "ENV PATH=/bin"]
     engine.import_image_from_data(_root(services, probe), repository=image, tag="latest", changes=changes)
     for service in services.values():
-        if "image" in service:
+        context = Path(service.get("build", {}).get("context", "/"))
+        if "image" in service and not context.is_relative_to(folder):  # else no registry has it
             engine.tag(image, *docker.utils.parse_repository_tag(service["image"]))
-        elif (context := Path(service["build"]["context"])).is_relative_to(folder):
+        elif context.is_relative_to(folder):
             file = context / service["build"].get("dockerfile", "Dockerfile")
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(f"FROM {image} AS {service['build'].get('target', 'only')}\n")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
@@ -46,6 +47,7 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.transfer.backup_folder import prune
+from swarmlet.workloads.containers.images.fetched_images import FetchedImages
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
@@ -347,6 +349,15 @@ def test_a_node_knows_a_volume_by_the_file_that_lies_apart(tmp_path: Path) -> No
     )
     about = About(1798200000000, "swarmlet-db.0.data-0a1b2c3d", held=False, backed_up_ms=1798100000000)
     assert Notes(tmp_path / "volumes/cluster").read() == {("db", 0, "data"): about}
+
+
+def test_a_node_knows_which_images_it_has_fetched(tmp_path: Path) -> None:
+    shutil.copytree(RELEASED / "fetched-images-1", tmp_path / "fetched-images")
+    fetched = FetchedImages(None, str(tmp_path))
+    assert (fetched.id_of("docker.io/library/web:1.1"), fetched.id_of("web:1.2")) == (
+        f"sha256:{'ab' * 32}",
+        "",
+    )
 
 
 def test_a_node_knows_what_was_deployed_to_a_single_file() -> None:

@@ -11,6 +11,7 @@ import secrets
 import msgspec
 
 from swarmlet import _native
+from swarmlet.agent.connection.dialer import THROUGH_PROXY, Dialer
 from swarmlet.clock import SystemClock
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver, candidates
@@ -83,28 +84,33 @@ async def test_connection(config: Config, expected: Known) -> tuple[ReachView, .
     if not names:
         raise usage_error("no address to test is known", "swarmlet test-connection --cluster HOST:PORT")
     link = Link(lambda _event: None)
-    resolver = Resolver()
+    dialer = Dialer(config, link, Resolver())
     views = []
     try:
         for name in names:
             try:
-                addresses = await resolver.resolve(name)
+                addresses = await dialer.resolve(name)
             except SwarmletError as failure:
                 views.append(ReachView(name, name, reached=False, problem=failure.what, code=failure.code))
                 continue
-            views += [await _try(link, name, address, expected) for address in addresses[:2]]
+            direct = [address for address in addresses if not address.endswith(THROUGH_PROXY)]
+            tried = [await _try(dialer, name, address, expected) for address in direct[:2]]
+            if addresses[len(direct) :] and not any(view.reached for view in tried):
+                proxied = await _try(dialer, name, addresses[-1], expected)
+                tried = [proxied] if proxied.reached else [*tried, proxied]
+            views += tried
     finally:
         await link.stop()
     return tuple(views)
 
 
-async def _try(link: Link, name: str, address: str, expected: Known) -> ReachView:
+async def _try(dialer: Dialer, name: str, address: str, expected: Known) -> ReachView:
     # Without a known pin a random one is expected: then the handshake fails by design, and reports the key.
     pins = expected.pins or (secrets.token_bytes(32),)
     tls = _native.ClientTls(pins, None, expected.cluster_id, None)
     started = _CLOCK.boot()
     try:
-        connection = link.dial(address, tls, timeout_ms=int(_TIMEOUT_S * 1000))
+        connection = dialer.dial(address, tls, _TIMEOUT_S)
         await connection.opened(_TIMEOUT_S)
         rtt_ms = (_CLOCK.boot() - started) * 1000
         key = f"SHA256:{expected.pins[0].hex()}" if len(expected.pins) == 1 else None
@@ -113,6 +119,8 @@ async def _try(link: Link, name: str, address: str, expected: Known) -> ReachVie
         )
     except ConnectionClosedError as failure:
         return _refused(name, address, failure, (_CLOCK.boot() - started) * 1000, expected)
+    except _native.NativeError as fault:
+        return ReachView(name, address, reached=False, problem=fault.args[1], code=Code.UNREACHABLE)
     except TimeoutError:
         return ReachView(
             name, address, reached=False, problem="it did not answer in time", code=Code.UNREACHABLE

@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarmlet._native import ClientTls, NativeError
 from swarmlet.config.check import check_tls
+from swarmlet.config.load import proxy_variables
 from swarmlet.config.node_settings import Config
 from swarmlet.discovery.direct import Resolver, candidates
-from swarmlet.errors import ConfigError
+from swarmlet.errors import ConfigError, SwarmletError
 from swarmlet.hardware.network import addresses, require_addresses
 from swarmlet.link.engine import Connection, Link
 from swarmlet.link.messages import Settings
+from swarmlet.model.address import parse_address
+
+if TYPE_CHECKING:
+    from swarmlet.link.http_proxy import HttpProxy
+
+#: Follows a name in place of an address that is tried through the proxy of the environment.
+THROUGH_PROXY: Final = " through https_proxy"
+#: Seconds for a name server where a proxy can look the name up too; callers wait longer.
+_RESOLVE_S: Final = 3.0
 
 
 class Dialer(NamedTuple):
@@ -25,13 +37,27 @@ class Dialer(NamedTuple):
     async def resolve(self, name: str) -> tuple[str, ...]:
         """Return the addresses of a name; without TLS only addresses of this machine are allowed (C9).
 
+        Where the environment names a proxy, the last one stands for the way through that.
+
         Raises:
             SwarmletError: ``SWL-204``, ``SWL-402``, or ``SWL-404`` while the chosen interface is missing.
         """
         check_tls(tls_enabled=self.config.tls_enabled, address=name)
         if self.config.bind_interface is not None:
             require_addresses(self.config.bind_interface)
-        return await self.resolver.resolve(name)
+        if self._proxy_for(name) is None:
+            return await self.resolver.resolve(name)
+        direct: tuple[str, ...] = ()
+        with contextlib.suppress(SwarmletError, TimeoutError):
+            direct = await asyncio.wait_for(self.resolver.resolve(name), _RESOLVE_S)
+        return (*direct, name + THROUGH_PROXY)
+
+    def _proxy_for(self, name: str) -> HttpProxy | None:
+        if self.config.bind_interface or not (variables := proxy_variables()):
+            return None
+        from swarmlet.link.http_proxy import proxy_for  # noqa: PLC0415 - few devices have one
+
+        return proxy_for(parse_address(name), variables)
 
     def check(self, names: Iterable[str]) -> None:
         """Refuse settings with which a member can never reach any coordinator.
@@ -61,7 +87,7 @@ class Dialer(NamedTuple):
         """Start a connection from the configured interface.
 
         Args:
-            address: ``ip:port``.
+            address: One that :meth:`resolve` returned.
             tls: The trusted keys and this device's certificate.
             timeout_s: Seconds that TCP may take.
             greeting_s: Seconds that the handshake may take after that; by default about the same.
@@ -70,7 +96,11 @@ class Dialer(NamedTuple):
         Raises:
             NativeError: ``address-unavailable``.
         """
-        source = None
+        source, name = None, address.removesuffix(THROUGH_PROXY)
+        if name != address and (proxy := self._proxy_for(name)):
+            from swarmlet.link.http_proxy import open_tunnel  # noqa: PLC0415 - as above
+
+            address = open_tunnel(proxy, parse_address(name))
         # An address with a zone names its interface itself.
         if self.config.bind_interface is not None and "%" not in address:
             source = source_of(addresses(self.config.bind_interface), address)

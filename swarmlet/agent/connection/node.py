@@ -24,7 +24,7 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.connection.updater import Updater
 from swarmlet.agent.host.device import Device
 from swarmlet.agent.host.durability import dies_with_container
-from swarmlet.config import devices
+from swarmlet.config import devices, sharing
 from swarmlet.config.folders import lent_folders
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity import store as cr
@@ -143,9 +143,11 @@ class Node:
 
     @property
     def low_data_wish(self) -> str:
-        """This node's wish for low-data mode."""
-        config = self._dialer.config
-        return low_data.wish_of(config.low_data, is_metered=self.is_metered or bool(config.is_metered))
+        """This node's wish for low-data mode. One that joined before 0.3.0 does not enter it by itself."""
+        config, memory = self._dialer.config, self.credentials.memory
+        is_automatic = memory.birth is not None or memory.settings.low_data == low_data.METERED
+        is_metered = self.is_metered or bool(config.is_metered)
+        return low_data.wish_of(config.low_data, is_metered=is_metered and is_automatic)
 
     async def copied(self) -> Copied | None:
         """Return this node's note of a restore; the coordinator of this machine may write it at any time."""
@@ -171,7 +173,8 @@ class Node:
     def lent(self) -> tuple[Lent, ...]:
         """Return the current state of what the owner lends: users may unplug devices and disks."""
         config = self._dialer.config
-        return (*devices.lent(config.devices), *lent_folders(config.folders, config.data_dir, remember=True))
+        folders = sharing.in_effect(config).folders
+        return (*devices.lent(config.devices), *lent_folders(folders, config.data_dir, remember=True))
 
     @property
     def renewal_is_due(self) -> bool:

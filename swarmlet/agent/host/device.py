@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from swarmlet.agent.host.engine_watch import EngineWatch
 from swarmlet.clock import Clock, ClusterTime, boot_id
+from swarmlet.config import sharing
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.engine import EngineView, find_engine
 from swarmlet.hardware.probe import probe
@@ -42,16 +43,17 @@ async def read_device(config: Config, clock: Clock) -> Device:
             engine.set_exception(fault)
 
     def read() -> Device:
+        allowed = sharing.in_effect(config)
         hardware = probe(
             node_name=config.node_name,
             data_dir=config.data_dir,
             found=engine.result,
             listed=config.devices,
-            folders=config.folders,
+            folders=allowed.folders,
             cloud=config.cloud,
         )
         boot = boot_id() or f"unknown-{random.getrandbits(64):016x}"
-        watch = EngineWatch(config.docker_host, engine.result())
+        watch = EngineWatch(config.docker_host, engine.result(), privileged=allowed.privileged)
         return Device(hardware, boot, clock, ClusterTime(clock), watch)
 
     threading.Thread(target=ask, name="engine", daemon=True).start()

@@ -15,6 +15,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.agent.host.durability import contained
 from swarmlet.agent.threads import detached
 from swarmlet.config.drop_privileges import engine_socket
@@ -125,10 +127,12 @@ class EngineWatch:
     Args:
         docker_host: The setting ``SWARM_DOCKER_HOST``.
         view: The engine at the agent's start.
+        privileged: Whether the owner allows privileged containers.
     """
 
-    def __init__(self, docker_host: str, view: EngineView) -> None:
+    def __init__(self, docker_host: str, view: EngineView, *, privileged: bool = False) -> None:
         self._docker_host = docker_host
+        self._privileged = privileged
         self._take(view)
         #: Returns the socket that containers have used, if any; they use no other.
         self.in_use: Callable[[], str] = str
@@ -143,9 +147,16 @@ class EngineWatch:
             view.architecture,
             view.lack is Lack.OLD,
             _closed_to(view, engine.paths(self._docker_host)),
+            self._privileged,
         )
         #: A warning for the device's owner, or an empty text.
         self.warning = trouble_of(view, self._docker_host)
+
+    def allow(self, *, privileged: bool) -> None:
+        """Report from now on whether the owner allows privileged containers."""
+        self._privileged = privileged
+        self.report = replace(self.report, privileged=privileged)
+        self.on_changed()
 
     async def run(self) -> None:
         """Follow the engine until cancelled."""

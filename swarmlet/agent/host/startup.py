@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.agent.host.durability import how_fleeting
 from swarmlet.agent.host.ownership import own
-from swarmlet.config import devices
+from swarmlet.config import devices, sharing
 from swarmlet.config.drop_privileges import become, engine_socket
 from swarmlet.config.folders import find_folder
 from swarmlet.config.node_settings import Config
@@ -82,10 +82,10 @@ def _devices(listed: Sequence[Listed]) -> Iterator[str]:
 
 def _folders(config: Config) -> Iterator[str]:
     """Yield why containers cannot use a lent folder."""
-    for folder in config.folders:
+    for folder in sharing.in_effect(config).folders:
         found = find_folder(folder, config.data_dir)
         if found.trouble:
-            yield f"SWARM_FOLDERS lends {folder.name}, but {found.trouble}.  fix: {found.fix}"
+            yield f"the folder {folder.name} is shared, but {found.trouble}.  fix: {found.fix}"
 
 
 def _not_lent(places: Iterable[str], data_dir: str) -> Iterator[str]:

@@ -88,6 +88,11 @@ class HealthLoop:
             interval_s = parts.node.credentials.memory.settings.heartbeat_ms / 1000
             await asyncio.sleep(min(max(interval_s, LEAST_S), MOST_S))
 
+    async def report_lent(self) -> None:
+        """Report the devices and folders at once, because the owner has changed them."""
+        self._lent = await asyncio.to_thread(self._parts.node.lent)
+        self._parts.member.post(Ails(self.ailments, self._lent))
+
     async def beat(self) -> None:
         """Measure once."""
         parts = self._parts

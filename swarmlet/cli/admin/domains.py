@@ -37,6 +37,18 @@ def add_on(parser: Parser) -> None:
     parser.add_argument(
         "--authority-root", metavar="FILE", help="the certificate by which that server is trusted"
     )
+    parser.add_argument(
+        "--behind",
+        metavar="ADDRESSES",
+        type=_networks,
+        help="trust the headers of a tunnel, CDN or proxy at these addresses, separated by commas (or none)",
+    )
+    parser.add_argument(
+        "--private",
+        metavar="DOMAINS",
+        type=_domains,
+        help="serve these domains and the names below them by plain HTTP, such as fritz.box (or none)",
+    )
     parser.add_argument("--image", help=f"the image of Caddy, 2.11.2 or newer ({IMAGE})")
     parser.add_argument(
         "--program",
@@ -120,6 +132,29 @@ def _tell(listed: DomainList, render: Renderer) -> None:
         render.warn(proxy.why)
     if proxy is not None and not listed.items:
         render.say("next: give a service  x-domain: shop.example.com  or  shop.local , and deploy it")
+
+
+def _listed(text: str) -> tuple[str, ...]:
+    return () if text == "none" else tuple(text.replace(",", " ").split())
+
+
+def _networks(text: str) -> tuple[str, ...]:
+    from swarmlet.manifests.domains import is_network  # noqa: PLC0415 - only for this option
+
+    for word in _listed(text):
+        if not is_network(word) or word.endswith("/0"):
+            why = "would let every visitor choose an address" if is_network(word) else "is not an IP address"
+            raise argparse.ArgumentTypeError(f"{word[:60]!r} {why}: write 192.168.1.5 or 173.245.48.0/20")
+    return _listed(text)
+
+
+def _domains(text: str) -> tuple[str, ...]:
+    from swarmlet.manifests.domains import normal_name  # noqa: PLC0415 - only for this option
+
+    try:
+        return tuple(normal_name(word.lstrip("*.")) for word in _listed(text))
+    except ValueError as fault:
+        raise argparse.ArgumentTypeError(str(fault)) from None
 
 
 def _certificate_in(path: str) -> str:

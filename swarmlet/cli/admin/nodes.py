@@ -15,6 +15,7 @@ from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, library, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
+from swarmlet.model.profile import UNENFORCED
 from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -112,6 +113,7 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
         ("limits", ", ".join(f"{key}={value:g}" for key, value in sorted(node.limits.items())) or "-"),
         ("allowed", ", ".join(node.capabilities) or "processes, but no docker, gpu or device"),
         ("enforced", _enforced(node)),
+        ("metadata", _metadata(node)),
         ("containers", _engine(node)),
         ("gpus", _gpus(node)),
         ("python", _python(node)),
@@ -127,6 +129,15 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
         ("behind", f"{node.behind}; next: stratoswarm nodes update {node.name}" if node.behind else ""),
     ]
     return [(label, value) for label, value in facts if value]
+
+
+def _metadata(node: NodeView) -> str:
+    """Return who reaches the metadata service of a node in a cloud, which has its user data and its role."""
+    if not node.profile.cloud:
+        return ""
+    if node.profile.enforcement.network == UNENFORCED:
+        return "the cloud's metadata service is open to all workloads (docs/clouds.md)"
+    return "the cloud's metadata service is blocked for processes and strict containers, and open to others"
 
 
 def _python(node: NodeView) -> str:

@@ -12,7 +12,7 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import settings_of_agent
 from swarmlet.cli.settings import add_settings, load_node_settings, node_to_show
-from swarmlet.config import node_settings
+from swarmlet.config import node_settings, sharing
 from swarmlet.config.load import NODE, examine
 from swarmlet.config.show import rows, taken_flags
 from swarmlet.errors import Code, Exit, error
@@ -43,7 +43,7 @@ def profile(args: argparse.Namespace, render: Renderer) -> Exit:
         data_dir=config.data_dir,
         docker_host=config.docker_host,
         listed=config.devices,
-        folders=config.folders,
+        folders=sharing.in_effect(config).folders,
         cloud=config.cloud,
     )
     if hardware.cloud:

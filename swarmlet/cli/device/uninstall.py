@@ -23,6 +23,7 @@ _OF_AGENT = frozenset(
     {
         "agent",
         "content",
+        "fetched-images",
         "folders-known",
         "guard",
         "identity",
@@ -33,6 +34,7 @@ _OF_AGENT = frozenset(
         "proxy",
         "results",
         "secrets",
+        "sharing",
         "sockets",
         "work",
     }

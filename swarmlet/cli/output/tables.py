@@ -125,15 +125,17 @@ def wide_tokens(items: Sequence[TokenView]) -> Table:
     return [*headers, "CIDR", "NAME", "NODES", "LABELS", "REPLACES"], rows
 
 
-def workloads(items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide: bool) -> Table:
-    """Return the workload table; ``wide`` adds the id, the image or command, and names all nodes."""
+def workloads(
+    items: Sequence[WorkloadRow | WorkloadView], now_ms: int, *, wide: bool, all_nodes: bool = False
+) -> Table:
+    """Return the workload table; ``wide`` adds the id and the image or command, and implies ``all_nodes``."""
     headers = ["NAME", "STATE", "REPLICAS", "NODES", "SINCE", "WHY"]
     rows = [
         [
             item.name,
             shown_state(item),
             f"{item.running + item.succeeded}/{item.wanted}",
-            _some([*_places(item)], None if wide else _NODES) or "-",
+            _some([*_places(item)], None if wide or all_nodes else _NODES) or "-",
             age(now_ms - item.since_ms),
             "; ".join(filter(None, (_restarts(item), item.reason))) or "-",
         ]

@@ -28,6 +28,7 @@ from swarmlet.client.transport import ELECTING
 from swarmlet.config.cluster_settings import ClusterConfig
 from swarmlet.config.load import CLUSTER, NODE, Loaded, load
 from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.model import coordinator_paths
 from swarmlet.model.views import ClusterView
 from swarmlet.report.local import Command, send_command
 from swarmlet.system.port_holders import holder_of
@@ -108,7 +109,8 @@ def _process_of(directory: str) -> int | None:
 
 def _needs(config: ClusterConfig, given: Given) -> Needs:
     """Return what the service needs; the node of ``up`` may run containers."""
-    node = None if "--no-node" in given.switches else load(NODE, {}, None, given.variables).config
+    flags = {"data_dir": f"{config.data_dir}/{coordinator_paths.NODE}"}
+    node = None if "--no-node" in given.switches else load(NODE, flags, None, given.variables).config
     needs = at_boot.needs_of(node, given, (config.api_cert, config.api_key, config.agents_dir))
     return needs._replace(root=needs.root or needs.node)
 

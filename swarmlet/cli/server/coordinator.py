@@ -398,7 +398,7 @@ def _known_node(directory: str) -> up.Plan | None:
 def _new_node(directory: str, cluster: ClusterView, api: Api, *, root: bool) -> up.Plan:
     """Return the plan that starts a new local node, which joins by a token of its own."""
     node_directory = f"{directory}/node"
-    # Devices and folders are used only if SWARM_DEVICES and SWARM_FOLDERS lend them.
+    # Devices and folders are used only if the owner shares them.
     allow = ("device", "docker", "exec", "gpu", "ports", *(() if root else ("no-root",)))
     token, _ = _mint(api, expires_s=600, allow=allow)
     words = up.program(

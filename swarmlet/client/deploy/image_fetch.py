@@ -25,6 +25,7 @@ from swarmlet.system import portable
 _TIMES: Final = {**cron.WORDS, "off": ""}
 #: Seconds between two lines about one image.
 _LINE_S: Final = 5.0
+_ROUTE: Final = "POST /v1/deployments/images"
 
 
 def with_options(request: DeployRequest, options: DeployOptions) -> DeployRequest:
@@ -85,26 +86,39 @@ def fetch(
     """
     began = time.monotonic()
     try:
-        return riding(lambda: _follow(api, request, reporter, began, limit_s), reporter.say)()
+        last = riding(lambda: _follow(api, request, reporter, began, limit_s), reporter.say)()
     except KeyboardInterrupt:
         reporter.say("nothing was deployed")
         raise
     except SwarmletError as failure:
-        if lacks_route(failure, "POST /v1/deployments/images") and not request.pull:  # 83b5fb21
+        if lacks_route(failure, _ROUTE) and not request.pull:  # 83b5fb21
             return None
         raise
+    for warning in last.warnings:
+        reporter.warn(warning)
+    return last.found
+
+
+def missing_images(api: Api, request: DeployRequest, reporter: Reporter, limit_s: float | None) -> set[str]:
+    """Let nodes fetch the images of a request; return the workloads whose images they could not pull."""
+    try:
+        return set(
+            riding(lambda: _follow(api, request, reporter, time.monotonic(), limit_s), reporter.say)().missing
+        )
+    except SwarmletError as failure:
+        if failure.code != Code.IMAGES_UNUSABLE and not lacks_route(failure, _ROUTE):
+            raise
+        return set(failure.fields.get("missing", "").split())
 
 
 def _follow(
     api: Api, request: DeployRequest, reporter: Reporter, began: float, limit_s: float | None
-) -> tuple[Finding, ...]:
-    """Report the progress of the nodes up to the last line, and return what that has."""
+) -> FetchLine:
+    """Report the progress of the nodes, and return the last line."""
     next_line: dict[tuple[str, str], float] = {}
     for line in _lines(api.deployments.fetch_images(request)):
-        for warning in line.warnings:
-            reporter.warn(warning)
         if line.found is not None:
-            return line.found
+            return line
         now = time.monotonic()
         if limit_s is not None and now - began > limit_s:
             raise error(Code.IMAGES_LATE, seconds=f"{limit_s:g}")

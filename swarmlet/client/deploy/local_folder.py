@@ -14,7 +14,7 @@ from swarmlet.client.uploads import Uploads
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.compose.storage.mounts import normal_path
 from swarmlet.manifests.files import PathKind
-from swarmlet.model.names import to_node_name
+from swarmlet.model.folders import share_command
 from swarmlet.model.paths import is_in
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Access, File, Listing
@@ -104,11 +104,14 @@ class LocalFolder:
         if size <= _MOST_BYTES:
             return ""
         whole = os.path.abspath(folder)
-        name = to_node_name(folder.name) or "files"
         return (
-            f"{path} has {amount(size)}, and at most {amount(_MOST_BYTES)} is copied to nodes. Lend it where"
-            f" it is (SWARM_FOLDERS={name}={whole}) and write  {whole}  here"
+            f"{path} has {amount(size)}, and at most {amount(_MOST_BYTES)} is copied to nodes. Share it"
+            f" where it is ({share_command(whole)}) and write  {whole}  here"
         )
+
+    def left_out(self, path: str) -> list[str]:
+        """Return the paths in a folder that do not arrive on a node."""
+        return folder_archive.left_out(Path(self.typed, os.path.expanduser(path)))
 
     def whole(self, path: str) -> str:
         """Return a path without ``~``; one beside the file as the user's shell needs it."""

@@ -14,7 +14,8 @@ class DeployOptions(NamedTuple):
     Attributes:
         prune: Stop workloads of the application that are no longer in the files.
         dry_run: Change nothing.
-        without: Keys of Compose, or fields and kinds of manifests, whose refused values are left out.
+        without: Keys of Compose, or fields and kinds of manifests, whose refused values are left out, and
+            services that are left out.
         namespace: The application of manifests that name none.
         together: Run the pods of manifests on one node.
         spread: Spread them over nodes.
@@ -27,6 +28,9 @@ class DeployOptions(NamedTuple):
         timeout_s: Seconds to wait for images, and for an adopted project.
         in_place: Mount the folders and files of a Compose project where they are.
         overwrite: Volumes whose files in conflict are replaced by those of their folders.
+        privileged: Give services the access to their host that they ask for.
+        build: Build the images of all services that have ``build``, also those that name an image.
+        use_shared: Mount shared folders in place of the volumes that stood in for them.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -46,6 +50,9 @@ class DeployOptions(NamedTuple):
     environment: Mapping[str, str] | None = None
     in_place: bool = False
     overwrite: Sequence[str] = ()
+    privileged: bool = False
+    build: bool = False
+    use_shared: bool = False
 
 
 def checked(options: DeployOptions) -> DeployOptions:
@@ -61,6 +68,8 @@ def checked(options: DeployOptions) -> DeployOptions:
     if options.adopt and (options.detach or options.pull):
         detail = "--adopt keeps the images that run, and waits to see whether they get well"
         raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
+    if options.adopt and options.build:
+        raise usage_error("--adopt keeps the images that run, and builds none anew", "leave --build out")
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
     volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite
     return options._replace(overwrite=volumes, without=tuple(filter(None, keys.split(","))))

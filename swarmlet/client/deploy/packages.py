@@ -53,7 +53,13 @@ def packages(
     """
     if not any(asked):
         return request
-    chosen = for_nodes(api.deployments.interpreters(request).items, asked, uploads, say)
+    try:
+        chosen = for_nodes(api.deployments.interpreters(request).items, asked, uploads, say)
+    except SwarmletError as failure:
+        if failure.code != Code.NO_PACKAGES or not asked.of_block:
+            raise
+        hint = f"{failure.next}; or remove {asked.of_block} from the script's  # /// script  block"
+        raise error(failure.code, detail=failure.what, hint=hint) from failure
     return replace(request, packages=chosen) if chosen else request
 
 

@@ -30,6 +30,7 @@ from swarmlet.model.file_volumes import (
 )
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest, Placing
+from swarmlet.model.workload import host_access, without_start_details
 from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
@@ -110,7 +111,7 @@ def plan(
         store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
         return Plan(bundle.requests, options, api, reporter, bundle, uploads, store)
     request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
-    request, adoption = _for_coordinator(api, request, reporter), None
+    request, adoption = _for_coordinator(api, _with_host_access(api, request, options), reporter), None
     if warning := image_fetch.other_night(request, options):
         reporter.warn(warning)
     if node is not None:
@@ -207,15 +208,39 @@ def _with_kinds(api: Api, request: DeployRequest) -> DeployRequest:
     return with_kinds(request, lambda: api.nodes.list().items)
 
 
+def _is_known(api: Api, probe: DeployRequest) -> bool:
+    """Return whether the coordinator knows the fields of an empty dry run."""
+    try:
+        api.deployments.apply(probe)
+    except SwarmletError as refusal:
+        if refusal.code != Code.REQUEST_REFUSED:
+            raise
+        return False
+    return True
+
+
+def _with_host_access(api: Api, request: DeployRequest, options: DeployOptions) -> DeployRequest:
+    """Return a request with ``--privileged``, and without the fields that a coordinator of 0.3.0 lacks.
+
+    Raises:
+        SwarmletError: ``SWL-400``: it is privileged, and the coordinator is too old for that.
+    """
+    older = tuple(map(without_start_details, request.workloads))
+    is_privileged = any(map(host_access, older))
+    if not is_privileged and older == request.workloads:
+        return request
+    if _is_known(api, DeployRequest(workloads=(), dry_run=True, privileged=False)):
+        return replace(request, privileged=options.privileged or UNSET)
+    if is_privileged:
+        raise usage_error("the coordinator is too old for privileged apps", "stratoswarm cluster update")
+    return replace(request, workloads=older)
+
+
 def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
     """Return a request without the fields that a coordinator of ``32b09f17`` lacks, if it is one."""
     if request.compose or any(workload.domains for workload in request.workloads):
         probe = DeployRequest(workloads=(), dry_run=True, compose=request.compose or Placing.FITTING)
-        try:
-            api.deployments.apply(probe)
-        except SwarmletError as refusal:
-            if refusal.code != Code.REQUEST_REFUSED:
-                raise
+        if not _is_known(api, probe):
             request = _without_domains(request)
             for workload in filter(written_files, request.workloads):
                 reporter.warn(why_not_kept(workload.name or "", written_files(workload)))
@@ -276,14 +301,31 @@ def _bring(plan: Plan, request: DeployRequest) -> DeployRequest:
     For a dry run nothing is sent, and the request names the secrets that would change.
     """
     api, bundle, uploads = plan.api, plan.bundle, plan.uploads
-    if bundle.builds:
-        from swarmlet.client.docker.builds import with_images  # noqa: PLC0415 - few files need it
-
-        request = with_images(api, plan.reporter, request, bundle.builds, uploads.folder)
     if not request.dry_run:
         uploads.bring(api)
     elif bundle.secrets:
-        return replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
+        request = replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
+    return _built(plan, request) if bundle.builds or bundle.spare_builds else request
+
+
+def _built(plan: Plan, request: DeployRequest) -> DeployRequest:
+    """Build the images that have no name, and those with a name that no node can pull."""
+    from swarmlet.client.docker.builds import needs_build, with_images  # noqa: PLC0415 - few files need it
+
+    api, folder, spare = plan.api, plan.uploads.folder, plan.bundle.spare_builds
+    needed = needs_build(api, request, spare)
+    certain = {name: spare[name] for name, is_needed in needed.items() if is_needed}
+    request = with_images(api, plan.reporter, request, {**plan.bundle.builds, **certain}, folder)
+    unknown = [name for name in spare if name not in needed]
+    if unknown and request.dry_run:
+        plan.reporter.say(f"{few(unknown, 5)} would be built if no registry has the image")
+    elif unknown:
+        trial = replace(request, new_secrets=kept_secrets.changed(api, plan.bundle.secrets))
+        missing = image_fetch.missing_images(api, trial, plan.reporter, plan.options.timeout_s)
+        builds = {name: spare[name] for name in unknown if name in missing}
+        for build in builds.values():
+            plan.reporter.say(f"{build.image} cannot be pulled, so it is built")
+        request = with_images(api, plan.reporter, request, builds, folder)
     return request
 
 
@@ -291,8 +333,9 @@ def _fetched(plan: Plan, request: DeployRequest) -> DeployRequest:
     """Let nodes fetch the images of a request, before its secrets are set; return it with what tags mean."""
     api, bundle = plan.api, plan.bundle
     # What a dry run would build has no registry.
+    built = {*bundle.builds, *bundle.spare_builds}
     workloads = tuple(
-        replace(workload, pull="never") if request.dry_run and workload.name in bundle.builds else workload
+        replace(workload, pull="never") if request.dry_run and workload.name in built else workload
         for workload in request.workloads
     )
     trial = replace(request, workloads=workloads, new_secrets=kept_secrets.changed(api, bundle.secrets))

@@ -21,13 +21,17 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
 from swarmlet.client.uploads import Uploads, from_bytes
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.manifests.bundle import Bundle, Format
+from swarmlet.manifests.bundle import Bundle, Droppable, Format
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
 
 #: Problems that an error lists.
 _MOST_PROBLEMS: Final = 50
+_SWITCHES: Final = (
+    "dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread", "in_place", "privileged",
+    "build", "use_shared",
+)  # fmt: skip
 
 
 class Reading(NamedTuple):
@@ -68,15 +72,7 @@ def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Rep
     environment = os.environ if options.environment is None else options.environment
     files, uploads = given.files(environment, reporter.warn, in_use=options.adopt)
     facts = ClusterFacts(api)
-    for_loader = LoadOptions(
-        options.prune,
-        options.without,
-        options.namespace,
-        options.together,
-        options.spread,
-        options.adopt,
-        options.in_place,
-    )
+    for_loader = LoadOptions(*(getattr(options, name) for name in LoadOptions._fields))
     with _without_collector():
         bundle = load(files, dict(environment), facts, for_loader)
     if len(bundle.compose_files) > len(given.names):
@@ -131,50 +127,55 @@ def _sent(bundle: Bundle, folder: Path) -> Iterator[Path]:
 
 
 def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
-    """Return what to do about faults: the command that leaves them out, if there is one."""
-    keys, forbidden, is_all = bundle.droppable
+    """Return what to do about faults: the commands that allow them or leave them out, if there are any."""
     if bundle.is_too_large:
         return "change that and deploy again; docs/limits.md lists every limit"
-    if not keys and bundle.format is Format.KUBERNETES:
-        return "change that and deploy again; docs/kubectl.md lists every kind and field"
-    if not keys:
-        return "change that and deploy again; docs/deploying.md lists every field"
-    all_out = _without(given, options, keys)
+    if bundle.as_privileged is not None:
+        rest = bundle.as_privileged
+        command = _command(given, options._replace(privileged=True), rest.forbidden)
+        way = (
+            "to give it this access, which amounts to root on its node, run  swarmlet privileged on  there,"
+            f" and then  {command}"
+        )
+        way = way if rest.is_all else f"correct the rest; {way}"
+        return (
+            f"{way}  Or:  {_leaving_out(given, options, bundle.droppable)}" if bundle.droppable.keys else way
+        )
+    if not bundle.droppable.keys:
+        page = (
+            "kubectl.md lists every kind and"
+            if bundle.format is Format.KUBERNETES
+            else "deploying.md lists every"
+        )
+        return f"change that and deploy again; docs/{page} field"
+    return _leaving_out(given, options, bundle.droppable)
+
+
+def _leaving_out(given: Given, options: DeployOptions, droppable: Droppable) -> str:
+    keys, forbidden, is_all = droppable
+    all_out = _command(given, options, keys)
     way = f"{all_out}  leaves out what is refused"
     if not forbidden:
         way = f"deploy again once an owner has allowed it. Without it:  {all_out}"
     elif forbidden != keys:
-        some_out = _without(given, options, forbidden)
+        some_out = _command(given, options, forbidden)
         way = f"{some_out}  once an owner has allowed the rest. Without all:  {all_out}"
     return way if is_all else f"correct the rest, then  {way}"
 
 
-def _without(given: Given, options: DeployOptions, keys: Iterable[str]) -> str:
-    """Return the command that deploys the same files without some keys."""
-    every = sorted({*options.without, *keys})
+def _command(given: Given, options: DeployOptions, without: Iterable[str]) -> str:
+    """Return the command that deploys the same files without some more keys or services."""
+    every = sorted({*options.without, *without})
     if given.is_content:
-        return f"without={every}"
-    flags = [
-        f"--{name.replace('_', '-')}"
-        for name in (
-            "dry_run",
-            "prune",
-            "detach",
-            "pull",
-            "adopt",
-            "replace",
-            "together",
-            "spread",
-            "in_place",
-        )
-        if getattr(options, name)
-    ]
+        return ", ".join(["privileged=True"] * options.privileged + [f"without={every}"] * bool(every))
+    flags = [f"--{name.replace('_', '-')}" for name in _SWITCHES if getattr(options, name)]
     flags += [
         f"--{name}={getattr(options, name)}"
         for name in ("every", "timezone", "namespace")
         if getattr(options, name)
     ]
-    return shlex.join(["stratoswarm", "deploy", *given.names, *flags, "--without", ",".join(every)])
+    flags += ["--without", ",".join(every)] if every else []
+    return shlex.join(["stratoswarm", "deploy", *given.names, *flags])
 
 
 def _refused(name: str, faults: Iterable[Fault], hint: str) -> Exception:

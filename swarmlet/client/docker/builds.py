@@ -24,6 +24,7 @@ from swarmlet.model.constraints import architecture
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import PLATFORMS
 from swarmlet.model.names import to_node_name
+from swarmlet.model.oci import short_name
 from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.uploads import ImageView
@@ -79,13 +80,21 @@ class Builder(NamedTuple):
         shown = self.run("image", "inspect", "--format", "{{.Os}}/{{.Architecture}}", image).stdout
         return shown.strip()
 
+    def id_of(self, tag: str) -> str:
+        """Return the id of an image; empty without such an image."""
+        shown = self.run("image", "inspect", "--format", "{{.Id}}", tag)
+        return "" if shown.returncode else f"sha256:{shown.stdout.split()[-1].removeprefix('sha256:')}"
+
     def take_id(self, tag: str) -> str:
         """Remove one of several tags of an image, and return the image's id; empty without such an image."""
-        shown = self.run("image", "inspect", "--format", "{{.Id}}", tag)
-        if shown.returncode:
-            return ""
-        self.run("image", "rm", tag)
-        return f"sha256:{shown.stdout.split()[-1].removeprefix('sha256:')}"
+        if found := self.id_of(tag):
+            self.run("image", "rm", tag)
+        return found
+
+    def remove_untagged(self, image: str) -> None:
+        """Remove an image that has no tag any more; the engine refuses that while a container uses it."""
+        if self.run("image", "inspect", "--format", "{{len .RepoTags}}", image).stdout.strip() == "0":
+            self.run("image", "rm", image)
 
 
 def find_builder() -> Builder | None:
@@ -93,6 +102,30 @@ def find_builder() -> Builder | None:
     path = started_socket()
     program = shutil.which("podman" if "podman" in path and portable.HAS_UNIX_SOCKETS else "docker")
     return Builder(program, path) if program and is_present(path) else None
+
+
+def needs_build(api: Api, request: DeployRequest, spare: Mapping[str, Build]) -> dict[str, bool]:
+    """Return whether services with both ``build`` and ``image`` are built, where no pull has to decide that.
+
+    One that was built before stays built: somebody else may have published an image of that name since.
+    """
+    if not spare:
+        return {}
+    pushed = {image.name for image in api.images.list().items}
+    running = {item.spec.image for item in api.workloads.list().items if item.spec.app == request.app}
+    needed = {}
+    for workload in (one for one in request.workloads if one.name in spare):
+        if workload.image in running or short_name(workload.image or "") in pushed:
+            needed[workload.name] = False
+        elif workload.pull == "never" or any(
+            name.startswith(f"{_name_of(request, workload.name)}:") for name in pushed
+        ):
+            needed[workload.name] = True
+    return needed
+
+
+def _name_of(request: DeployRequest, workload: str) -> str:
+    return "-".join(filter(None, (to_node_name(request.app), workload)))
 
 
 def with_images(
@@ -110,12 +143,12 @@ def with_images(
     Raises:
         SwarmletError: ``SWL-539`` when an image cannot be built, or as :func:`upload`.
     """
-    pushed = api.images.list().items
-    workloads = []
+    pushed = api.images.list().items if builds else ()
+    workloads, named = [], dict[str | None, str]()
     made: dict[tuple[object, ...], ImageView] = {}
     for workload in request.workloads:
         if build := builds.get(workload.name):
-            name = "-".join(filter(None, (to_node_name(request.app), workload.name)))
+            name = _name_of(request, workload.name)
             earlier = {image.name: image for image in pushed if image.name.startswith(f"{name}:")}
             if request.dry_run:
                 note = "  (not built now: a changed image makes it an update)" if earlier else ""
@@ -138,9 +171,12 @@ def with_images(
                         api, reporter, builder.socket, ids, image
                     )
                 _remove(api, (other for other in earlier.values() if other.name != image))
+            named[build.image] = image
             workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
         workloads.append(workload)
-    return replace(request, workloads=tuple(workloads))
+    # Other services may use a built image by its name in the file.
+    renamed = (replace(one, image=named.get(one.image, one.image)) for one in workloads)
+    return replace(request, workloads=tuple(renamed))
 
 
 def _remove(api: Api, images: Iterable[ImageView]) -> None:
@@ -171,9 +207,14 @@ def _build_for_all(
         # Under a name, an engine keeps the image when it removes what nobody needs.
         local = name if platform_name == own else f"{name}:{platform_name.replace('/', '-')}"
         options = ["--tag", local, *(("--cache-from", local) if separate else ())]
+        if build.image and platform_name == own and "@" not in build.image:  # a Dockerfile may begin with it
+            options += ["--tag", build.image]
         if len(wanted) > 1 or platform_name != own:
             options += ["--platform", platform_name]
+        earlier = builder.id_of(local)
         image, output = _build(builder, build, folder, options)
+        if image and earlier not in {"", image}:
+            builder.remove_untagged(earlier)
         if image and not f"{platform_name}/".startswith(f"{(made := builder.platform_of(image))}/"):
             image, output = "", f"the image that it begins with is for {made}"
         (images if image else failed)[platform_name] = image or output

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 
 from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.workloads.scaling import replica_to_move
@@ -170,6 +171,8 @@ async def move(context: Context, request: MoveRequest) -> TransferList:
     )
     if not units:
         return TransferList(items=())
+    if request.workload:
+        refuse_privileged(context, (row.spec for unit in units for row, _ in unit.members))
     workloads = [row.spec.name for unit in units for row, _ in unit.members]
     context.services.transfers.jobs.refuse_busy(workloads)
     pool, wanted = pool_of(cluster), node if request.workload else None

@@ -6,13 +6,13 @@ It names sockets of the node, never a replica, so updates and moves change nothi
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from swarmlet.coordinator.domains.certificates import KeyPair
-from swarmlet.coordinator.state.domains import Site, place_of
+from swarmlet.coordinator.state.domains import Site, owner_of, place_of
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
-from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream, is_private
+from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream
 from swarmlet.model.proxy_workload import ADMIN_SOCKET, proxy_socket
 
 Json = dict[str, Any]
@@ -21,6 +21,7 @@ Json = dict[str, Any]
 HOLD_S: Final = 10
 #: The requests that may be sent again, and so may use a connection that a replica is about to close.
 _REPEATABLE: Final = {"method": ["GET", "HEAD"]}
+_VISITOR: Final = "{http.vars.client_ip}"
 
 
 def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyPair]) -> Json:
@@ -28,8 +29,17 @@ def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyP
     ordered = sorted(sites, key=_precedence)
     with_secret = {site.domain.name for site in sites if site.domain.certificate}
     issued = sorted({site.domain.name for site in sites} - with_secret)
-    plain = (_route(site) if is_private(site.domain.name) else _redirect(site) for site in ordered)
-    secure = _server(HTTPS_PORT, [*map(_route, ordered)], ["h1", "h2"])
+    named = [site for site in ordered if not site.domain.name.startswith("*")]
+    wildcards, closing = ordered[len(named) :], _closing_routes(ordered)
+
+    def routes(of_site: Callable[[Proxy, Site], Json]) -> list[Json]:
+        return [
+            *(of_site(proxy, one) for one in named),
+            *closing,
+            *(of_site(proxy, one) for one in wildcards),
+        ]
+
+    secure = _server(proxy, HTTPS_PORT, routes(_route), ["h1", "h2"])
     secure["listener_wrappers"].append({"wrapper": "tls"})
     return {
         "admin": {"listen": ADMIN_SOCKET},
@@ -37,7 +47,7 @@ def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyP
             "http": {
                 "grace_period": "5s",
                 "servers": {
-                    "http": _server(HTTP_PORT, [*plain], ["h1"]),
+                    "http": _server(proxy, HTTP_PORT, routes(_plain_route), ["h1"]),
                     "https": secure | {"tls_connection_policies": [{}]},
                 },
             },
@@ -67,14 +77,33 @@ def _precedence(site: Site) -> tuple[bool, str, int, bool]:
     return name.startswith("*"), name, -len(path), not exact
 
 
-def _server(port: int, routes: list[Json], protocols: list[str]) -> Json:
+def _closing_routes(sites: Sequence[Site]) -> list[Json]:
+    """Return the route that keeps the other paths of a name from the wildcard of another application."""
+    owners = {site.domain.name: owner_of(site.target.row.spec) for site in sites if site.target.backends}
+    names = [
+        name for name, owner in owners.items() if owners.get(f"*.{name.partition('.')[2]}", owner) != owner
+    ]
+    return [{"match": [{"host": names}], "handle": [_not_found()]}] if names else []
+
+
+def _not_found() -> Json:
+    return _answer("404", "no application has this address")
+
+
+def _server(proxy: Proxy, port: int, routes: list[Json], protocols: list[str]) -> Json:
     failure = _answer("{http.error.status_code}", "{http.request.host} does not answer now")
+    # A visitor can write the left end of X-Forwarded-For, so it is read from the right.
+    trusted = {
+        "trusted_proxies": {"source": "static", "ranges": [*proxy.behind]},
+        "trusted_proxies_strict": 1,
+    }
     return {
+        **(trusted if proxy.behind else {}),
         "listen": [proxy_socket(port)],
         "listener_wrappers": [{"wrapper": "proxy_protocol"}],
         "protocols": protocols,
         "automatic_https": {"disable": True},
-        "routes": [*routes, {"handle": [_answer("404", "no application has this address")]}],
+        "routes": [*routes, {"handle": [_not_found()]}],
         "errors": {"routes": [{"handle": [failure]}]},
     }
 
@@ -92,30 +121,37 @@ def _matcher(site: Site) -> Json:
     return {"host": [name], **({"path": [below, f"{below}/*"]} if below else {})}
 
 
-def _redirect(site: Site) -> Json:
+def _plain_route(proxy: Proxy, site: Site) -> Json:
+    """Return the route for plain HTTP: a public name redirects, unless a proxy in front has ended TLS."""
+    if proxy.is_private(site.domain.name):
+        return _route(proxy, site)
     headers = {"Location": ["https://{http.request.host}{http.request.uri}"]}
-    answer = {"handler": "static_response", "status_code": "308", "headers": headers}
-    return {"match": [_matcher(site)], "handle": [answer]}
+    redirect = {"handle": [{"handler": "static_response", "status_code": "308", "headers": headers}]}
+    if not proxy.behind:
+        return {"match": [_matcher(site)], **redirect}
+    was_secure = {"remote_ip": {"ranges": [*proxy.behind]}, "header": {"X-Forwarded-Proto": ["https"]}}
+    return _route(proxy, site, {"match": [{"not": [was_secure]}], **redirect})
 
 
-def _route(site: Site) -> Json:
-    return {"match": [_matcher(site)], "handle": [{"handler": "subroute", "routes": [*_steps(site)]}]}
+def _route(proxy: Proxy, site: Site, *first: Json) -> Json:
+    steps = [*first, *_steps(proxy, site)]
+    return {"match": [_matcher(site)], "handle": [{"handler": "subroute", "routes": steps}]}
 
 
-def _steps(site: Site) -> Iterator[Json]:
+def _steps(proxy: Proxy, site: Site) -> Iterator[Json]:
     if site.domain.visitors:
-        strangers = {"not": [{"remote_ip": {"ranges": [*site.domain.visitors]}}]}
+        strangers = {"not": [{"client_ip": {"ranges": [*site.domain.visitors]}}]}
         yield {"match": [strangers], "handle": [_answer("403", "this address is not open to you")]}
     if site.is_closed:
         yield {"handle": [_answer("503", "nothing serves this address now")]}
         return
     is_multiplexed = site.domain.upstream is Upstream.H2C  # which announces the end of a connection
     if not is_multiplexed:
-        yield {"match": [_REPEATABLE], "handle": [_forward(site, keeps_connections=True)]}
-    yield {"handle": [_forward(site, keeps_connections=is_multiplexed)]}
+        yield {"match": [_REPEATABLE], "handle": [_forward(proxy, site, keeps_connections=True)]}
+    yield {"handle": [_forward(proxy, site, keeps_connections=is_multiplexed)]}
 
 
-def _forward(site: Site, *, keeps_connections: bool) -> Json:
+def _forward(proxy: Proxy, site: Site, *, keeps_connections: bool) -> Json:
     upstream = site.domain.upstream
     transport: Json = {
         "protocol": "http",
@@ -124,7 +160,9 @@ def _forward(site: Site, *, keeps_connections: bool) -> Json:
     }
     if upstream is Upstream.HTTPS:
         transport["tls"] = {"insecure_skip_verify": True, "server_name": "{http.request.host}"}
-    known = {"Host": ["{http.request.hostport}"], "X-Real-Ip": ["{http.request.remote.host}"]}
+    known = {"Host": ["{http.request.hostport}"], "X-Real-Ip": [_VISITOR]}
+    if proxy.behind:  # which may pass on what a visitor sent in these
+        known |= {"X-Forwarded-For": [_VISITOR], "X-Forwarded-Host": ["{http.request.hostport}"]}
     return {
         "handler": "reverse_proxy",
         "upstreams": [{"dial": f"unix/{PROXY_FOLDER}/services/{site.target.service}.sock"}],
@@ -150,7 +188,7 @@ def _tls(proxy: Proxy, issued: Sequence[str], brought: Mapping[str, KeyPair]) ->
     policies: list[Json] = [
         {"issuers": [{"module": "acme", **{key: acme[key] for key in acme if acme[key]}}]}
     ]
-    if private := [*filter(is_private, issued)]:  # Caddy's own 12 hours are too short for wrong clocks
+    if private := [*filter(proxy.is_private, issued)]:  # Caddy's own 12 hours are too short for wrong clocks
         policies.insert(0, {"subjects": private, "issuers": [{"module": "internal", "lifetime": "90d"}]})
     certificates = {
         "automate": issued,

@@ -22,7 +22,7 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SetSecret
 from swarmlet.errors import SwarmletError
-from swarmlet.model.network_spec import Domain, Proxy, is_private
+from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.text import printable
 
 logger = logging.getLogger("swarmlet.coordinator.domains")
@@ -109,7 +109,7 @@ class ProxyLoop:
                 self._loaded = None  # a load that fails may have taken effect, and leaves its trouble
                 if await self._load(client, proxy, directory.sites, replica.assignment_id):
                     self._loaded = inputs
-            return await self._look(client) and inputs == self._loaded
+            return await self._look(client, proxy) and inputs == self._loaded
         except FAILURES as failure:
             why = (
                 failure.fields.get("detail", failure.what) if isinstance(failure, SwarmletError) else failure
@@ -153,7 +153,7 @@ class ProxyLoop:
                 pem += services.keys.unseal(record.value, "secret", name) + b"\n"
         return await asyncio.to_thread(key_pair, domain.name, pem)
 
-    async def _look(self, client: ProxyClient) -> bool:
+    async def _look(self, client: ProxyClient, proxy: Proxy) -> bool:
         """Note the certificate of each domain, and why one lacks it; return whether all are fresh."""
         status, now_ms = self._status, self._services.clock.wall_ms()
         names = {domain.name for domain in status.loaded} - status.unusable.keys()
@@ -174,7 +174,7 @@ class ProxyLoop:
         if missing := lacking():
             failures: Mapping[str, str] = status.failures | failures_in(await client.output())
             status.failures = {name: failures[name] for name in missing if failures.get(name)}
-            public = [name for name in missing if not (is_private(name) or name.startswith("*"))]
+            public = [name for name in missing if not (proxy.is_private(name) or name.startswith("*"))]
             status.addresses = await _addresses(public)
         return not missing
 

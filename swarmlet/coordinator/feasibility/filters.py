@@ -20,7 +20,8 @@ from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
 from swarmlet.model.engine_access import UnusedEngine, unused_engine
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
-from swarmlet.model.features import SHARES, UNGUARDED, lacking
+from swarmlet.model.features import PRIVILEGED, SHARES, START_DETAILS, UNGUARDED, lacking
+from swarmlet.model.folders import share_command
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import build_runs, explained, fits, words
 from swarmlet.model.membership import Availability, NodeState
@@ -113,6 +114,9 @@ def _health(demand: Demand, facts: NodeFacts) -> str | None:
 
 
 def _version(demand: Demand, facts: NodeFacts) -> str | None:
+    is_forbidden = START_DETAILS in facts.features and PRIVILEGED not in facts.features
+    if is_forbidden and any(feature.name == PRIVILEGED for feature in demand.needs):
+        return "its owner does not allow privileged containers; run  swarmlet privileged on  there"
     lacks = lacking(demand.needs, facts.features)
     return None if lacks is None else f"its agent ({facts.version}) has no {lacks}"
 
@@ -170,11 +174,14 @@ def _folder(demand: Demand, facts: NodeFacts) -> str | None:
     for wanted in demand.folders:
         name, folder = wanted.name, lent.get(wanted.name)
         if folder is None:
-            return f"its owner does not lend the folder {name}: SWARM_FOLDERS={name}=/PATH on the node does"
+            command = share_command(f"{name}={wanted.host_path or '/PATH'}")
+            return f"it does not share the folder {name}; run  {command}  there"
+        if wanted.host_path and folder.path != wanted.host_path:
+            return f"its folder {name} is {folder.path}, and not {wanted.host_path}"
         if folder.trouble:
             return f"the folder {name} cannot be used there: {folder.trouble}"
         if folder.read_only and not wanted.read_only:
-            return f"its owner lends the folder {name} to read alone"
+            return f"it shares the folder {name} read-only"
     return None
 
 

@@ -214,7 +214,7 @@ class Objects:
 
         def is_selected(owner: Owner) -> bool:
             is_near = owner.key.namespace == service.key.namespace
-            return is_near and service.matches(mapping(owner.template(), "metadata", "labels"))
+            return is_near and service.matches(owner.key, mapping(owner.template(), "metadata", "labels"))
 
         places = [service.place_of(port) for port in service.ports if service.published(port)]
         for place in filter(self._publishers.get, places):

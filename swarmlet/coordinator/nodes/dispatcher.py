@@ -32,10 +32,10 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
-from swarmlet.model.features import FORWARDS, ORDER, PARTS, QUEUES, in_first_words, lacking
+from swarmlet.model.features import FORWARDS, ORDER, PARTS, QUEUES, START_DETAILS, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.states import TERMINAL, AssignmentState
-from swarmlet.model.workload import Assignment, published_targets, with_digests
+from swarmlet.model.workload import Assignment, host_paths, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
 MOST_CHANGES = 32
@@ -122,6 +122,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         if not stop and QUEUES in features and may_queue(stored)
         else None
     )
+    has_details = START_DETAILS in features
     return Assignment(
         assignment_id=record.assignment_id,
         workload_id=record.workload_id,
@@ -132,6 +133,8 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         published=published or UNSET,
         kept=stored.logs is not None or UNSET,
         at_once=UNSET if member is None else tasks_at_once(member[1].facts),
+        host_paths=(has_details and host_paths(stored)) or UNSET,
+        file_capabilities=(has_details and stored.container and stored.container.file_capabilities) or UNSET,
     )
 
 

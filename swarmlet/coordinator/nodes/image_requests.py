@@ -17,7 +17,7 @@ from swarmlet.link.stream_targets import ImageTarget
 from swarmlet.model.names import is_digest
 from swarmlet.model.pull_progress import Fetched, Fetching, NotFetched, Report
 from swarmlet.model.steps import login_of
-from swarmlet.model.workload import WorkloadSpec, pinned_image
+from swarmlet.model.workload import Kind, WorkloadSpec, pinned_image
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.nodes.members import Members
@@ -85,6 +85,12 @@ async def tidy_images(
     """
     wanted = WorkloadSpec(name=spec.name, kind=spec.kind, image=spec.image)
     await _request(members, node_uid, ImageTarget(wanted, keep=digests, meant=meant), lambda _: None)
+
+
+async def remove_images(members: Members, node_uid: str, names: tuple[str, ...]) -> None:
+    """Let a node remove some images, if it has fetched them for the cluster and no container uses them."""
+    target = ImageTarget(WorkloadSpec(name="images", kind=Kind.CONTAINER), remove=names)
+    await _request(members, node_uid, target, lambda _: None)
 
 
 async def _request(

@@ -24,8 +24,9 @@ from swarmlet.model.cloud import LABELS as CLOUD_LABELS
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
-from swarmlet.model.features import APART, CLOSED_ENGINES, OPENS
+from swarmlet.model.features import APART, CLOSED_ENGINES, OPENS, PRIVILEGED, START_DETAILS
 from swarmlet.model.features import names as every_feature
+from swarmlet.model.folders import share_command
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -161,6 +162,10 @@ _CURES = (
         lambda facts: _enabled(facts, APART),
         "run the agent on {name} as root and outside a container, so that it may change the routing",
     ),
+    _Cure(
+        lambda facts: _enabled(facts, PRIVILEGED) if START_DETAILS in facts.features else facts,
+        "on {name}, run  swarmlet privileged on",
+    ),
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
     _Cure(
         lambda facts: facts._replace(interruptible=False),
@@ -201,7 +206,9 @@ def _node_remedy(cluster: ClusterState, demand: Demand) -> str:
                 continue
             for node in _nodes_meeting(cluster, demand, groups):
                 return cure.how.format(name=node.name)
-    return _device_remedy(cluster, demand) or _label_remedy(cluster, demand)
+    return (
+        _device_remedy(cluster, demand) or _folder_remedy(cluster, demand) or _label_remedy(cluster, demand)
+    )
 
 
 def last_resort(cluster: ClusterState, demand: Demand) -> str:
@@ -250,6 +257,22 @@ def _device_remedy(cluster: ClusterState, demand: Demand) -> str:
             if missing:
                 return f"{allow}add {missing} to SWARM_DEVICES on {node.name}, and start its agent again"
             return f"{allow}run  swarmlet doctor  on {node.name}, which says what helps"
+    return ""
+
+
+def _folder_remedy(cluster: ClusterState, demand: Demand) -> str:
+    """Return the command by which the owner of a node shares the folders that the demand needs."""
+    for facts, groups in _ready_first(cluster) if demand.folders else ():
+        if not _would_fit(demand._replace(folders=()), facts):
+            continue
+        shared = {lent.name: lent for lent in facts.lent if lent.path}
+        unusable = [one for one in demand.folders if not _would_fit(demand._replace(folders=(one,)), facts)]
+        for node in _nodes_meeting(cluster, demand, groups) if unusable else ():
+            if any(one.name in shared and shared[one.name].trouble for one in unusable):
+                return f"run  swarmlet doctor  on {node.name}, which says what helps"
+            entries = (one.host_path or f"{one.name}=/PATH" for one in unusable)
+            again = "  and then deploy again" if any(one.host_path for one in unusable) else ""
+            return f"on {node.name}, run  {share_command(*dict.fromkeys(entries))}{again}"
     return ""
 
 

@@ -56,7 +56,7 @@ def from_outside(app: str, target: Target) -> Target:
 def _service(namespace: str, pods: Sequence[_Selected]) -> Target:
     _, service = max(reversed(pods), key=lambda pod: serves(pod[0]))  # a task keeps what it began with
     names = host_names(service.name, namespace)
-    backends = tuple(Backend(row, _moved_ports(own), unready=own.unready) for row, own in pods)
+    backends = tuple(Backend(row, _moved_ports(own), own.replica, own.unready) for row, own in pods)
     ports = tuple(port.port for port in service.ports)
     is_of_engine = any(names[-1] in _engine_names(row) for row, _ in pods) and (
         service.is_headless or service.udp
@@ -79,7 +79,8 @@ def _moved_ports(service: Service) -> dict[int, int]:
 def _replicas(namespace: str, row: WorkloadRecord, services: Sequence[Service]) -> Iterator[Target]:
     """Yield the replicas behind a headless Service, and those of a StatefulSet, as ``db-0.SERVICE``."""
     spec = row.spec
-    naming = [one.name for one in services if one.is_headless or spec.on_partition is OnPartition.STOP]
+    whole = (service for service in services if service.replica is None)
+    naming = [one.name for one in whole if one.is_headless or spec.on_partition is OnPartition.STOP]
     is_numbered = bool(spec.container and spec.container.numbered)
     count = 0 if spec.mode is Mode.DAEMON or not naming else MOST_NAMED_REPLICAS if is_numbered else 1
     for number in islice(sorted(row.numbers), count):

@@ -307,7 +307,7 @@ class NetworkState:
 def _route(app: str, target: Target, backends: tuple[net.Backend, ...]) -> net.Route:
     return net.Route(
         app, target.service, backends, target.names, target.of_engine, target.port, target.declared,
-        target.is_declared_only, target.cluster_ip, {**target.variables}, target.external,
+        target.is_declared_only, target.cluster_ip, {**target.variables}, target.external, target.spellings,
     )  # fmt: skip
 
 

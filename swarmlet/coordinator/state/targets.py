@@ -51,6 +51,14 @@ class Target(NamedTuple):
         return self.backends[0].row
 
     @property
+    def spellings(self) -> tuple[str, ...]:
+        """Those of its names that have capitals in the specification, as they are written there."""
+        spec = self.row.spec
+        written = (*(spec.names or ()), *(spec.together.names if spec.together else ()))
+        hosts = dict.fromkeys(name.rpartition("/")[2] for name in written if name != name.lower())
+        return tuple(host for host in hosts if host != host.lower() and host.lower() in self.names)
+
+    @property
     def leads_inward(self) -> bool:
         """Whether it is an external name for a Service of the cluster, and so none for a host."""
         return self.external.endswith((".svc", ".svc.cluster.local"))

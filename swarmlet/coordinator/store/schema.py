@@ -402,7 +402,13 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         """,
     ),
     # No other tables: specifications may have marks (sealing/copied_values.py), and the log has read-secrets.
-    (),
+    # Until this format, published ports were closed to IPv6.
+    (
+        """
+        UPDATE workload SET rollout = json_set(coalesce(rollout, '{}'), '$.ipv4_version', version)
+        WHERE stopping = 0 AND instr(spec, '"publish":')
+        """,
+    ),
     # Ephemeral tokens and their nodes; the log has expire-nodes and forget-nodes.
     (
         "ALTER TABLE token ADD COLUMN remove_after_s INTEGER NOT NULL DEFAULT 0 CHECK (remove_after_s >= 0)",

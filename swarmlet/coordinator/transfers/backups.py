@@ -8,7 +8,9 @@ from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import Application, owners_by_node, volumes_on
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
@@ -26,9 +28,10 @@ from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
-from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.spec import BackupPolicy, Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
+from swarmlet.model.workload import keeps_running
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
 PATIENCE_S: Final = 300.0
@@ -75,7 +78,33 @@ def backup_warnings(cluster: ClusterState, application: Application, *others: No
             f"the backup leaves out {few(sorted(left_out), 10)}: it has only the volumes of the replicas that"
             f" {application.name} has now; deploy the others to include theirs"
         )
+    if idle := without_command(cluster, application):
+        warnings.append(f"the backup command of {few(idle, 5)} is skipped: it needs a running replica")
     return tuple(filter(None, (*warnings, why_not_copied(row.spec for row in application.workloads))))
+
+
+def without_command(cluster: ClusterState, application: Application) -> list[str]:
+    """Return the services that have a backup command, and a replica that should run it and does not run."""
+    names = []
+    for row in filter(serves, application.workloads):
+        records = cluster.latest(row.workload_id)
+        numbers = records.keys() if row.spec.mode is Mode.DAEMON else row.numbers
+        is_down = any(n not in records or records[n].state is not AssignmentState.RUNNING for n in numbers)
+        if is_down and (backup := cluster.whole_spec(row.workload_id).backup) and backup.command:
+            names.append(row.spec.own_name)
+    return names
+
+
+def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
+    """Return the stopped services of a running application that have volumes, which its backups lack."""
+    app, copied = application.workloads[0].spec.app, {row.spec.name for row in application.workloads}
+    newest = {row.spec.own_name: row for row in oldest_first(cluster, app)} if app else {}
+    left = (row for row in newest.values() if row.spec.name not in copied and not row.rollout.dropped)
+    return [
+        row.spec.own_name
+        for row in left
+        if keeps_running(row.spec) and cluster.homes.last_used(row.spec.name, 0)
+    ]
 
 
 def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecord, int]]) -> str:
@@ -173,7 +202,10 @@ def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord
 def _not_lent(folder: str, name: str) -> tuple[str, str]:
     """Return that no node lends a folder, or not the one with this ``name``, and how to lend it."""
     who = f"{name} does not lend" if name else "no node lends"
-    return f"{who} a folder named {folder}", f"start its agent with  SWARM_FOLDERS={folder}=/PATH"
+    return (
+        f"{who} a folder named {folder}",
+        f"on the node that is to keep the backups, run  swarmlet share {folder}=/PATH",
+    )
 
 
 def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | None]) -> tuple[str, ...]:

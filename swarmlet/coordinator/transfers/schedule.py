@@ -21,12 +21,13 @@ from swarmlet.coordinator.transfers.application_lookup import (
     owners_by_node,
     volumes_on,
 )
-from swarmlet.coordinator.transfers.backups import back_up
+from swarmlet.coordinator.transfers.backups import back_up, stopped_with_data, without_command
 from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
+from swarmlet.model.names import few
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
 from swarmlet.model.spec import BackupPolicy, Schedule
@@ -40,6 +41,8 @@ LOOK_S: Final = 20.0
 _RETRY_S, _MOST_RETRY_S = 60.0, 3600.0
 #: Seconds after which a due backup counts as missed, although it has not failed.
 OVERDUE_S: Final = 3 * 3600
+#: Seconds for which a backup waits unnoticed for a replica that has to run its command, as in an update.
+_COMMAND_WAIT_S: Final = 120
 
 
 class _Try(NamedTuple):
@@ -88,6 +91,9 @@ class Transfers:
         self._tries: dict[str, _Try] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
         self._due: dict[str, int] = {}
+        #: The services of each application whose backup waits until they run, and those that it leaves out.
+        self._awaited: dict[str, list[str]] = {}
+        self._left_out: dict[str, list[str]] = {}
 
     async def run(self) -> None:
         """Look at the schedules until cancelled, which ends all jobs too."""
@@ -117,6 +123,9 @@ class Transfers:
         }
         due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms)]
         self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
+        # A backup without the command's dump would push out one that has it.
+        self._awaited = {name: without_command(cluster, scheduled[name][0]) for name in due}
+        self._left_out = {name: stopped_with_data(cluster, found[0]) for name, found in scheduled.items()}
         if any(not last.job.view.ended for last in self._tries.values()):
             return
         self._tries = {name: last for name, last in self._tries.items() if name in self._due}
@@ -126,6 +135,8 @@ class Transfers:
 
     def _may_try(self, name: str, now_ms: int) -> bool:
         last = self._tries.get(name)
+        if self._awaited[name]:
+            return False
         if last is None or not last.job.view.code:
             return True
         return now_ms - last.began_ms >= 1000 * min(_RETRY_S * (1 << min(last.failures, 10)), _MOST_RETRY_S)
@@ -156,7 +167,7 @@ class Transfers:
         waiting = (
             name for name in self._due if name not in self._tries or not self._tries[name].job.view.ended
         )
-        return any(now_s - self._due[name] < OVERDUE_S for name in waiting)
+        return any(now_s - self._due[name] < OVERDUE_S for name in waiting if not self._awaited[name])
 
     def notes(self) -> tuple[Note, ...]:
         """Return a note for each application whose scheduled backup has failed or is overdue."""
@@ -165,9 +176,17 @@ class Transfers:
             key, subject = f"backup:{name}", f"the scheduled backup of {name}"
             if name in self._tries and (failure := self._tries[name].failure):
                 notes.append(Note(key, f"{subject} failed, and is tried again", failure))
+            elif (awaited := self._awaited[name]) and now_s - since_s > _COMMAND_WAIT_S:
+                why = f"{few(awaited, 3)} has to run its backup command, and is not running"
+                notes.append(Note(key, f"{subject} is not made", why, f"stratoswarm why {name}/{awaited[0]}"))
             elif now_s - since_s > OVERDUE_S:
                 is_running = name in self._tries and not self._tries[name].job.view.ended
                 why = "it still runs" if is_running else "it waits for another copy of volumes"
                 notes.append(Note(key, f"{subject} is {spoken(now_s - since_s)} overdue", why))
+        for name, stopped in self._left_out.items():
+            if stopped:
+                summary = f"the scheduled backups of {name} leave out {few(stopped, 3)}, which is stopped"
+                step = "deploy it again, or remove it from the file and deploy with --prune"
+                notes.append(Note(f"backup-partial:{name}", summary, step=step))
         notes += filter(None, [self.failed_cluster_backup])
         return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)

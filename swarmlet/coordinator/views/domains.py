@@ -16,7 +16,7 @@ from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.names import few
-from swarmlet.model.network_spec import Domain, is_private
+from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.states import WorkloadState
@@ -54,6 +54,7 @@ class Domains:
         )
         self._is_limited = cluster is not cluster.whole
         self._row = next(iter(network.directory.proxies), None)
+        self._proxy = (self._row and self._row.spec.proxy) or Proxy()
         self._node = proxy_node(self._cluster, network.directory.proxies)
         #: The addresses of the proxy's node, as far as the cluster knows them.
         self.addresses = proxy_addresses(self._cluster, network.directory.proxies, hosts)
@@ -90,7 +91,7 @@ class Domains:
                     if site
                     else "its workload does not run, or another one has the name"
                 )
-                yield DomainView(domain.name, domain.path, url_of(domain), (), DomainState.FAILED, why)
+                yield DomainView(domain.name, domain.path, self._url_of(domain), (), DomainState.FAILED, why)
 
     def has_note_for(self, domain: DomainView) -> bool:
         """Return whether a domain fails for a fault of the proxy, which :meth:`warnings` reports."""
@@ -98,7 +99,7 @@ class Domains:
 
     def foreseen(self, spec: WorkloadSpec) -> dict[str, str]:
         """Return the addresses that a workload would get, each with why the proxy would not serve it."""
-        verdicts = {url_of(domain): self._scheme_verdict(domain) for domain in spec.domains or ()}
+        verdicts = {self._url_of(domain): self._scheme_verdict(domain) for domain in spec.domains or ()}
         reasons = {url: why if state is DomainState.FAILED else "" for url, (state, why) in verdicts.items()}
         return {url: why and _HIDDEN for url, why in reasons.items()} if self._is_limited else reasons
 
@@ -123,7 +124,7 @@ class Domains:
         claimed = {place_of(domain): domain for domain in self._status.claimed}
         for place in sorted(claimed.keys() - self._network.directory.site_at.keys()):
             domain = claimed[place]
-            yield DomainView(domain.name, domain.path, url_of(domain), (), DomainState.FAILED, _NO_POD)
+            yield DomainView(domain.name, domain.path, self._url_of(domain), (), DomainState.FAILED, _NO_POD)
 
     def _view(self, site: Site) -> DomainView:
         domain, ids = site.domain, site.target.workload_ids
@@ -132,7 +133,7 @@ class Domains:
         return DomainView(
             domain.name,
             domain.path,
-            url_of(domain),
+            self._url_of(domain),
             tuple(shown_name(self._cluster, backend.row.spec) for backend in site.target.backends),
             *self._verdict(site),
             certificate.issuer if certificate else "",
@@ -169,7 +170,9 @@ class Domains:
 
     def _scheme_verdict(self, domain: Domain) -> _Verdict:
         """Return the state of the proxy for the address of a domain, which needs one of the two ports."""
-        is_closed = self._of_proxy.state is DomainState.SERVED and _scheme_of(domain) not in self._schemes
+        is_closed = (
+            self._of_proxy.state is DomainState.SERVED and self._scheme_of(domain) not in self._schemes
+        )
         return self._of_proxy._replace(state=DomainState.FAILED) if is_closed else self._of_proxy
 
     def _verdict(self, site: Site) -> _Verdict:
@@ -214,16 +217,17 @@ class Domains:
             yield f"the name leads to {few(leads_to, 2)}, whose ports 80 and 443 have to lead to {node}"
         if failure := self._status.failures.get(name):
             yield f"the order failed with: {failure}"
+        if leads_to is not None and not {*leads_to} & {*self.addresses}:
+            private = ",".join((*self._proxy.private, name))
+            yield f"behind a tunnel, or for your own network, run  stratoswarm domains on --private {private}"
 
+    def _url_of(self, domain: Domain) -> str:
+        """Return the address of a domain that a browser opens without a warning."""
+        path = domain.path if domain.exact else domain.path.removesuffix("/")
+        return f"{self._scheme_of(domain)}://{domain.name}{path}"
 
-def url_of(domain: Domain) -> str:
-    """Return the address of a domain that a browser opens without a warning."""
-    path = domain.path if domain.exact else domain.path.removesuffix("/")
-    return f"{_scheme_of(domain)}://{domain.name}{path}"
-
-
-def _scheme_of(domain: Domain) -> str:
-    return "http" if is_private(domain.name) and not domain.certificate else "https"
+    def _scheme_of(self, domain: Domain) -> str:
+        return "http" if self._proxy.is_private(domain.name) and not domain.certificate else "https"
 
 
 def _why_closed(cluster: ClusterState, site: Site) -> str:

@@ -26,6 +26,7 @@ class Build(NamedTuple):
         dockerfile: A path, relative to the context.
         inline: The content of the Dockerfile, if the Compose file has it.
         platforms: The only platforms to build for; without them those of the nodes.
+        image: The name that the service gives its image, if it has both ``build`` and ``image``.
     """
 
     where: Value
@@ -34,6 +35,7 @@ class Build(NamedTuple):
     dockerfile: str = ""
     inline: str = ""
     platforms: tuple[str, ...] = ()
+    image: str = ""
 
     @property
     def recipe(self) -> tuple[object, ...]:

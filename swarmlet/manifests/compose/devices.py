@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from swarmlet.manifests.compose.storage.host_paths import is_device
+from swarmlet.manifests.compose.storage.mounts import mount_of
 from swarmlet.manifests.document import Value
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import ASKED
 
 #: What the container may do with a device, behind its paths: work may read and write.
@@ -32,3 +34,18 @@ def is_read_only(entry: Value) -> bool:
     """Return whether an entry of ``devices`` names rights, and writing is not among them."""
     rights = re.search(_RIGHTS, text_of(entry) or f":{text_of(parts_of(entry).get('permissions'))}")
     return rights is not None and "w" not in rights[0]
+
+
+def with_mounted_devices(keys: dict[str, Value]) -> dict[str, Value]:
+    """Return the keys of a service with the devices that it has in ``volumes`` moved to ``devices``."""
+    mounts = [mount_of(entry) for entry in items_of(keys.get("volumes"))]
+    moved = [mount for mount in mounts if is_device(mount.source) and mount.target.startswith("/dev/")]
+    if not moved:
+        return keys
+    devices = (mount.where._replace(content=f"{mount.source}:{mount.target}") for mount in moved)
+    return keys | {
+        "volumes": keys["volumes"]._replace(content=[mount.where for mount in mounts if mount not in moved]),
+        "devices": keys.get("devices", keys["volumes"])._replace(
+            content=[*items_of(keys.get("devices")), *devices]
+        ),
+    }

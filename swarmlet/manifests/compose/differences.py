@@ -40,12 +40,17 @@ class Difference(enum.Enum):
         "A program sees the clients of a published port under one address of its own network, unless they"
         " come by TCP and IPv4 and its node allows  ports,  as that of  stratoswarm up  does"
     )
+    FIREWALL = "", "", (
+        "Published ports obey the machine's firewall, which those of Docker bypass;  swarmlet doctor  names a"
+        " port that it blocks"
+    )
     OWN_FILES = "", "", (
         "What a program writes outside its volumes is gone as soon as its container begins anew, also after"
         " a crash"
     )
     SETUID = "", "", (
-        "No program gains rights by  sudo  or setuid. pgAdmin notices that, and listens on 8080 instead of"
+        "No program gains rights by  sudo  or setuid, unless its service is privileged or has NET_RAW."
+        " pgAdmin notices that, and listens on 8080 instead of"
         " 80: add  PGADMIN_LISTEN_PORT=80  to its variables"
     )
     CAPABILITIES = "", "", (
@@ -83,8 +88,14 @@ class Difference(enum.Enum):
 
     # ---- how it starts
 
-    PULLED = "build", "with an image", (
-        _NOT + "the image that it names is pulled. To build it here, leave  image  out"
+    SHELL_SIGN = "command entrypoint", "as one string with a sign of a shell", (
+        "ends before {}, as under Compose, because no shell reads it. To use one, write  sh -c '...'"
+    )
+    SOCKET_LABELS = "volumes", "with the engine's socket, beside services with labels", (
+        "shows containers without the  labels  of this file, so Traefik or Homepage find nothing by them"
+    )
+    SECCOMP_FILE = "security_opt", "with a file for seccomp, in a privileged service", (
+        _NOT + "the engine's default profile applies. For none, write  seccomp:unconfined"
     )
     PULL_POLICY = "pull_policy", "of another kind", (
         _NOT + "it may be always, daily, weekly, every_12h, missing, never or build"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.config.parse import in_units
@@ -31,6 +31,8 @@ class ProjectContext(NamedTuple):
         missing: Gets the variables that are not set.
         networks: The networks that services may name.
         budget: Counts what the services grow to.
+        privileged: Whether services get the access to their host that they ask for.
+        without: The keys whose refused values are left out.
     """
 
     variables: Mapping[str, str]
@@ -42,6 +44,8 @@ class ProjectContext(NamedTuple):
     missing: Missing
     networks: Mapping[str, Value]
     budget: Budget
+    privileged: bool = False
+    without: Collection[str] = ()
 
 
 class Ask(NamedTuple):

@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose import assembly, env_files, leniency, refusals, to_deploy_file
+from swarmlet.manifests.compose import assembly, env_files, host_access, leniency, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
@@ -18,10 +18,12 @@ from swarmlet.manifests.compose.storage.known_paths import KnownPaths
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import Files
+from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
+from swarmlet.model.workload import privileges_of
 
 #: The files that Compose looks for, in its order, and those that it lays over them.
 NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -61,21 +63,20 @@ def read_first(data: bytes, name: str, budget: Budget) -> tuple[Value, list[Faul
 class Project:
     """A Compose file with all that belongs to it."""
 
-    def __init__(  # noqa: PLR0913 - what the loader is given, and what it has read
+    def __init__(  # noqa: PLR0913, PLR0917 - what the loader is given, and what it has read
         self,
         files: Files,
         first: tuple[Value, list[Fault]],
         budget: Budget,
         environment: Mapping[str, str],
         facts: ComposeFacts,
-        *,
-        adopts: bool = False,
-        in_place: bool = False,
+        options: LoadOptions,
     ) -> None:
         """Begin with the first file, which was read already; the rest is as for ``loader.load``."""
         self._first, self.budget = first, budget
         self._folder, self._facts = files.folder, facts
-        self._places = KnownPaths(files.folder, facts, adopts=adopts, in_place=in_place)
+        self._places = KnownPaths(files.folder, facts, options)
+        self.options = options
         self._contents = {self._relative(path): data for path, data in files.contents.items()}
         self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
         self.paths = [*files.paths]
@@ -162,9 +163,12 @@ class Project:
             missing=missing,
             paths=self._places,
             taken=self._taken,
+            privileged=self._is_privileged,
+            without=self.options.without,
         )
-        if converted.builds and not self._facts.can_build:
-            faults += (build.where.fault(_NOT_BUILT) for build in converted.builds.values())
+        needed = [build for build in converted.builds.values() if self.options.build or not build.image]
+        if needed and not self._facts.can_build:
+            faults += (build.where.fault(_NOT_BUILT) for build in needed)
         missing.report()
         self.asks = [
             ask.fault._replace(text=ask.fault.text.replace(" NODE ", f" {self._node} "))
@@ -182,6 +186,12 @@ class Project:
             notice += f". To lend, add {entries} to SWARM_DEVICES on {self._node}, and start its agent again"
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
+
+    def _is_privileged(self, app: str) -> bool:
+        """Return whether the user says so, or else the application is privileged and keeps its privileges."""
+        if self.options.privileged or not host_access.KEYS.isdisjoint(self.options.without):
+            return self.options.privileged
+        return any(map(privileges_of, self._places.deployed(app)))
 
     def _load(self, path: str, is_raw: bool) -> Mapping[str, str]:
         """Return the variables of an ``env_file``, which is read once for all services."""

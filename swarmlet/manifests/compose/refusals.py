@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
+from swarmlet.manifests.compose.storage.host_paths import is_socket
+from swarmlet.manifests.compose.storage.mounts import mount_of
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.values import parts_of
+from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.names import to_node_name
 
 #: Keys with which a service asks for more than work may have. Many programs run without them.
 _OPTIONAL: Final = frozenset({
@@ -16,19 +20,64 @@ _OPTIONAL: Final = frozenset({
     "use_api_socket", "userns_mode", "uts", "volumes",
 })  # fmt: skip
 
+#: Programs that do nothing without the engine's socket, also if they have a port.
+_HELPER_IMAGES: Final = r"(watchtower|ouroboros|autoheal|socket-proxy)([:@]|\Z)"
+
 #: The line and path of a value.
 _Place = tuple[int, str]
 
 
+def services_among(services: Iterable[str], without: Collection[str]) -> list[str]:
+    """Return the services that the option ``without`` names; a name that is a key too means the key."""
+    named = {*without} - _OPTIONAL
+    return [name for name in services if named & {name, to_node_name(name)}]
+
+
+def unknown_names(root: Value, without: Collection[str]) -> list[str]:
+    """Return the words of the option ``without`` that are neither a key nor a service of a file."""
+    services = parts_of(parts_of(root).get("services"))
+    keys = (key for service in services.values() for key in parts_of(service))
+    return sorted({*without} - {*_OPTIONAL, *keys, *services, *map(to_node_name, services)})
+
+
+def _helpers(services: Mapping[str, Value], places: AbstractSet[_Place]) -> list[str]:
+    """Return the services that are refused the engine's socket and serve no visitors, unless all do that.
+
+    They update, watch or restart other containers, and would fail for ever without the socket.
+    """
+    helpers = [
+        name
+        for name, service in services.items()
+        if name not in _OPTIONAL
+        and not _serves_visitors(parts_of(service))
+        and any(
+            (entry.line, entry.path) in places and is_socket(mount_of(entry).target)
+            for entry in items_of(parts_of(service).get("volumes"))
+        )
+    ]
+    return helpers if len(helpers) < len(services) else []
+
+
+def _serves_visitors(keys: Mapping[str, Value]) -> bool:
+    is_reached = bool(keys.keys() & {"ports", "expose", "x-domain", "network_mode"})
+    return is_reached and not re.search(_HELPER_IMAGES, text_of(keys.get("image")))
+
+
 def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, bool]) -> tuple[list[str], bool]:
-    """Return the refused keys that services can do without, and whether these are all faults.
+    """Return the refused keys and helper services that an app can do without, and whether that is all.
 
     ``volumes`` is among them only if it would leave out nothing but parts of the device; ``spare`` is that of
     ``volumes.Placed``.
     """
     places, keys, explained = _places(faults), set[str](), set[_Place]()
     of_device = _places(spare) if all(spare.values()) else set()
-    for service in parts_of(parts_of(root).get("services")).values():
+    services = parts_of(parts_of(root).get("services"))
+    helpers = _helpers(services, places)
+    for name, service in services.items():
+        if name in helpers:
+            keys.add(name)
+            explained |= places.intersection(_places_in(service))
+            continue
         for key, value in parts_of(service).items():
             optional = places & of_device if key == "volumes" else places
             if key in _OPTIONAL and (found := optional.intersection(_places_in(value))):

@@ -13,12 +13,16 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import ClassVar, Final
 
+from swarmlet.manifests import pasted_text
+from swarmlet.manifests.compose import commands
 from swarmlet.manifests.compose import networks as compose_networks
 from swarmlet.manifests.compose.defaults import without_defaults
-from swarmlet.manifests.compose.devices import device_of, is_read_only
+from swarmlet.manifests.compose.devices import device_of, is_read_only, with_mounted_devices
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import ProjectContext
 from swarmlet.manifests.compose.hints import hints
+from swarmlet.manifests.compose.host_access import asked_of_host
+from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt_extension
 from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct, in_short
@@ -57,8 +61,8 @@ _SPARE: Final = {
 _NO_SETTING: Final = "this setting of the kernel belongs to the device's owner: most programs run without it"
 #: Keys of a service that would make it more than work may be, or less than it needs.
 _REFUSED: Final[Mapping[str, str]] = {
-    "device_cgroup_rules": "work may use what  devices  names: leave it out",
-    "privileged": "work never has all rights on a device: most programs need no more than their  devices",
+    "device_cgroup_rules": "it asks for whole classes of devices: most programs need only their  devices",
+    "privileged": "it asks for all rights on its node: most programs need only their  devices",
 }
 #: Keys that change nothing here, or are kept anyway.
 _SILENT: Final = frozenset({
@@ -90,6 +94,9 @@ class Service(Placement):
         super().__init__(service, context, ends=ends)
         self._name = name
         self._scratch_sizes: list[float] = []
+        self._is_privileged, self._without = context.privileged, context.without
+        #: Its entry of ``volumes`` with the engine's socket, if it gets that.
+        self.socket: Value | None = None
         #: Further names under which services find each other, by service.
         self.names: defaultdict[str, list[str]] = defaultdict(list)
         #: The networks that it shares with other applications, each with its further names there.
@@ -119,10 +126,15 @@ class Service(Placement):
         keys = self._without_built_image(keys)
         is_pulled = text_of(keys.get("image")) != ""
         keys_filled = {
-            name: value if name == "build" and is_pulled else self._filled(value)
+            # Most such images are pulled, so a variable that only the build needs may be missing.
+            name: fill(value, self._variables, Missing([], []), self._budget)
+            if name == "build" and is_pulled
+            else self._filled(value)
             for name, value in keys.items()
         }
-        keys_filled = without_defaults(keys_filled)
+        keys_filled = self._with_host_access(without_defaults(keys_filled))
+        for name in keys_filled.keys() & {"command", "entrypoint"}:
+            keys_filled[name] = self._words(keys_filled[name])
         if "env_file" in keys_filled or "environment" in keys_filled:
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
@@ -130,7 +142,7 @@ class Service(Placement):
                 self._lost += map(value.fault, misspelt_extension(name))
                 continue
             if name == "build" and is_pulled:
-                self._lose(value, Difference.PULLED)
+                self._fields["build"] = value
             elif name in _REFUSED:
                 self._refuse(value, _REFUSED[name])
             elif name in _AS_IT_IS:
@@ -142,8 +154,44 @@ class Service(Placement):
         self._settle_restart()
         self._settle_network(keys_filled)
         self._drop_capabilities(keys_filled)
+        self._settle_privileges(keys_filled)
         self._lost += hints(keys_filled, items_of(self._fields.get("ports")))
         return self._fields
+
+    def _with_host_access(self, keys: dict[str, Value]) -> dict[str, Value]:
+        """Take what a privileged service asks of its host; return the other keys."""
+        if self._is_privileged and (asked := asked_of_host(keys)).host:
+            self._part("container", self._where, host=self._where._replace(content=asked.host))
+            self._lost += asked.lost
+            self.socket = asked.socket
+            return asked.rest
+        return keys if "volumes" in self._without else with_mounted_devices(keys)
+
+    def _settle_privileges(self, keys: Mapping[str, Value]) -> None:
+        options = parts_of(self._fields.get("container"))
+        is_limited = any(
+            text_of(one).startswith("no-new-privileges") for one in items_of(keys.get("security_opt"))
+        )
+        if "host" in options:  # it can take the rights to its network anyway
+            self.asks.clear()
+        elif "net_admin" in options and not is_limited:
+            self._part("container", self._where, file_capabilities="true")
+
+    def _words(self, value: Value) -> Value:
+        """Return a command in one string as a list; one with a fault stays, for the reader of workloads."""
+        if not isinstance(value.content, str):
+            return value
+        command = pasted_text.restored_command(value.content)
+        if pasted_text.dashed_option(command) or pasted_text.web_escape(command):
+            return value
+        try:
+            words, end = commands.split(command)
+        except ValueError as wrong:
+            self._refuse(value, str(wrong))
+            return value
+        if end:
+            self._lost.append(Difference.SHELL_SIGN.at(value, end))
+        return value._replace(content=[value._replace(content=word, quoted=True) for word in words])
 
     def _settle_network(self, keys: Mapping[str, Value]) -> None:
         """Publish ports only where Docker would, and warn of what its networks would do besides."""
@@ -372,6 +420,7 @@ class Service(Placement):
             self.after.pop(name, None)
             self.restart_with.pop(name, None)
             self.optional.discard(name)
+            self.links.pop(name, None)
 
     def _on_container_name(self, value: Value) -> None:
         self._add_name(self._name, text_of(value), value)
@@ -517,7 +566,7 @@ class Service(Placement):
                 self._lose(entry, _SPARE[name])
             elif name not in ROOT_CAPABILITIES:
                 self._refuse(
-                    entry, f"containers may not have the capability {name[:40]}: most run without it"
+                    entry, f"only privileged apps may have the capability {name[:40]}: most run without it"
                 )
 
     def _on_sysctls(self, value: Value) -> None:
@@ -560,7 +609,7 @@ class Service(Placement):
     def _on_pid(self, value: Value) -> None:
         if text_of(value) == "host":
             shared = _OF_HOST.get(value.path.rpartition(".")[2], "namespaces")
-            self._refuse(value, f"containers may not share the {shared} of the host: most run without that")
+            self._refuse(value, f"only privileged apps may share the host's {shared}: most run without that")
         elif text_of(value).startswith(("service:", "container:")):
             self._refuse(value, "services share only networks and volumes: most programs run without it")
         else:

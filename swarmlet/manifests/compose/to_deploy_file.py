@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
@@ -18,9 +18,11 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.domains.containers import containers_of, replaceable
 from swarmlet.manifests.compose.domains.translation import explicit_domains, implied_domains, with_explicit
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
+from swarmlet.manifests.compose.host_access import KEYS
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
 from swarmlet.manifests.compose.ports import Taken, with_free_ports, with_proxy_protocol
+from swarmlet.manifests.compose.refusals import services_among
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.compose.storage.mounts import NO_PATHS, Paths
@@ -71,6 +73,8 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     missing: Missing | None = None,
     paths: Paths = NO_PATHS,
     taken: Callable[[str], Taken] = lambda _app: {},
+    privileged: Callable[[str], bool] = lambda _app: False,
+    without: Collection[str] = (),
 ) -> Converted:
     """Return what a Compose file asks for.
 
@@ -82,6 +86,8 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         missing: Gets the variables that are not set, and is asked for its report later.
         paths: The paths of this machine.
         taken: Returns the published ports that other applications than the named one have.
+        privileged: Returns whether the named application gets the access to its host that it asks for.
+        without: The keys whose refused values are left out, and the services that are.
 
     Raises:
         TooLargeError: It has too many services, or they grow too large.
@@ -94,6 +100,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     budget = Budget()
     app = fill(top.get("name", Value(1, "name", project)), variables, missing, budget)
     variables = _with_project(app, variables, lost if "name" in top else [])
+    unwanted = services_among(services, without)
+    lost += (services[name].fault("is left out (--without)") for name in unwanted)
+    services = {name: service for name, service in services.items() if name not in unwanted}
     running, left_out = _running(services, variables, budget)
     _count(top["services"], running, budget)
     secrets, sources = keep_secrets(
@@ -109,12 +118,18 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         missing,
         parts_of(fill(top.get("networks", app), variables, Missing([], []), budget)),
         budget,
+        any(KEYS & parts_of(service).keys() for service in running.values()) and privileged(text_of(app)),
+        without,
     )
     ending = set(_ending(services))
     readers = {name: Service(name, value, context, ends=name in ending) for name, value in running.items()}
     builds: dict[str, Build] = {}
     workloads, implied = _workloads(running, readers, context, builds)
     readers = {name: readers[name] for name in workloads}
+    for reader in readers.values():
+        reader.forget(unwanted)
+    if any("labels" in parts_of(service) for service in running.values()):
+        lost += (Difference.SOCKET_LABELS.at(one.socket) for one in readers.values() if one.socket)
     faults += _same_names(workloads)
     lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
@@ -184,8 +199,10 @@ def _workload(
     """Return the workload of a service, and add the image that it builds to ``builds``."""
     fields = reader.workload(parts_of(service))
     if build := fields.pop("build", None):
-        lose = lambda entry: context.lost.append(entry.fault("is not kept"))  # noqa: E731
-        builds[to_node_name(name) or name] = build_of(build, context.variables, lose)
+        image = "" if fields["image"].path == build.path else text_of(fields["image"])
+        lost = [] if image else context.lost
+        recipe = build_of(build, context.variables, lambda entry: lost.append(entry.fault("is not kept")))
+        builds[to_node_name(name) or name] = recipe._replace(image=image)
     elif not text_of(fields.get("image")):
         written = text_of(parts_of(service).get("image"))
         lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"

@@ -22,11 +22,13 @@ class Requirements(NamedTuple):
         packages: Requirements such as ``smbus2==0.5.0``, and names of requirements files.
         python_version: The one minor version that may run it, such as ``3.12``; empty for any.
         requires_python: The range of versions that its script allows; empty for any.
+        of_block: The fields of the script's block that count, for messages.
     """
 
     packages: tuple[str, ...] = ()
     python_version: str = ""
     requires_python: str = ""
+    of_block: str = ""
 
 
 def requirements_of(packages: Sequence[str] | None, python_version: str, script: bytes) -> Requirements:
@@ -41,7 +43,10 @@ def requirements_of(packages: Sequence[str] | None, python_version: str, script:
     if python_version and not allows(block.requires_python, python_version):
         raise ValueError(f"it requires Python {block.requires_python}, not {python_version}")
     chosen = block.dependencies if packages is None else tuple(packages)
-    return Requirements(chosen, python_version, block.requires_python)
+    fields = {"requires-python": block.requires_python, "dependencies": packages is None and chosen}
+    return Requirements(
+        chosen, python_version, block.requires_python, " and ".join(filter(fields.get, fields))
+    )
 
 
 def version_fault(python_version: object) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -26,6 +27,11 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import MOST_WORKLOADS
+
+_SPREAD: Final = (
+    "the pods of {namespace} are spread over nodes: they reach each other through Services, but not at their"
+    " own IP addresses. If they need those, as Spark does, deploy with  --together"
+)
 
 
 class Manifests:
@@ -63,7 +69,9 @@ class Manifests:
             remark.offered in self.optional for _, remark in refusals
         )
         warnings = [(key, remark) for key, result in results.items() for remark in result.warnings]
-        self.notices = _grouped(objects.fault(*pair) for pair in (*warnings, *self._immutable()))
+        self.notices = _grouped(
+            objects.fault(*pair) for pair in (*warnings, *self._immutable(), *self._spread(facts))
+        )
         self.notices += objects.notices[:MOST_FAULTS]
         self.secrets = {name: value for item in results.values() for name, value in item.secrets.items()}
         self.contents = [content for result in results.values() for content in result.contents.values()]
@@ -114,6 +122,17 @@ class Manifests:
         for key in sorted(self._results.keys() & self._stored.keys()):
             if self._stored[key].get("immutable"):
                 yield key, Remark("immutable", "holds for kubectl alone: the files replace the values")
+
+    def _spread(self, facts: Facts) -> Iterator[tuple[Key, Remark]]:
+        """Yield a warning for each new namespace whose pods are spread without the user's choice."""
+        pods = defaultdict[str, list[Key]](list)
+        for key, result in self._results.items():
+            for pod in (one for one in result.workloads[:1] if not (one.together or result.is_idle)):
+                pods[key.namespace] += [key] * min(pod.replicas or 1, 2)
+        running = {item.spec.app for item in self._running}
+        new = [keys[0] for namespace, keys in pods.items() if keys[1:] and namespace not in running]
+        if new and not (self._options.spread or self._options.together) and facts.nodes[1:]:
+            yield from ((key, Remark("", _SPREAD.format(namespace=key.namespace))) for key in new)
 
     def _conflicts(self) -> Iterator[Fault]:
         """Yield faults for missing objects, ports that are published twice, and too many workloads."""

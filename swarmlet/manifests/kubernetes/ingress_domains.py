@@ -50,7 +50,7 @@ def _has_too_many(namespace: Namespace, pod: Pod) -> bool:
 def _domains(namespace: Namespace, pod: Pod) -> Iterator[tuple[Route, dict[str, object]]]:
     for service in namespace.services:
         routes = namespace.routing.by_service.get(service.key.name, ())
-        for route in routes if routes and service.selects(pod) else ():
+        for route in routes if routes and service.selects_all(pod) else ():
             port, certificate = _port_of(route, service), _certificate(namespace, route.host)
             if port and not _why_unreached(port, pod) and (certificate or not needs_certificate(route.host)):
                 domain = {
@@ -151,8 +151,10 @@ def _why_nowhere(route: Route, namespace: Namespace) -> tuple[str, Topic]:
     service = next((service for service in namespace.services if service.key.name == route.service), None)
     if service is None:
         return f"there is no Service {route.service[:63]} so far", Topic.OTHER
-    if service.type == "ExternalName" or not service.spec.at("selector"):
-        return f"a domain leads to pods only, and {service.key} selects none", Topic.OTHER
+    if service.type == "ExternalName" or not service.spec.at("selector") or service.replica is not None:
+        what = "pods only" if service.replica is None else "all pods of a workload"
+        count = "none" if service.replica is None else "one"
+        return f"a domain leads to {what}, and {service.key} selects {count}", Topic.OTHER
     if (port := _port_of(route, service)) is None:
         return f"{service.key} has no such port of TCP; name one of its  ports", Topic.OTHER
     reasons = [_why_unreached(port, pod) for pod in namespace.selected(service)]

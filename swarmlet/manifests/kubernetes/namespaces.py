@@ -156,7 +156,8 @@ class Namespace:
 
     def has_engine_name(self, service: Service, pod: Pod) -> bool:
         """Return whether a Service is a name of the engine for a pod."""
-        return self.is_together(pod) and (service.is_headless or service.has_udp or self.is_as_before(pod))
+        is_direct = service.is_headless or service.has_udp or self.is_as_before(pod)
+        return self.is_together(pod) and is_direct and service.replica is None
 
     @cached_property
     def external_names(self) -> dict[str, str]:
@@ -254,8 +255,8 @@ class Namespace:
             reason += f"; {hint}" if hint else ""
             topic = Topic.OTHER if hint else self.topic_of(service)
             service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}", topic)
-        if service.type != "ClusterIP" and pods[1:]:
-            service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
+        if service.type != "ClusterIP":
+            _check_published(service, pods)
         if service.ports[MOST_SERVICE_PORTS:]:
             service.spec.at("ports").warn(f"the name leads to the first {MOST_SERVICE_PORTS} of them alone")
         for port in service.ports:
@@ -292,6 +293,13 @@ class Namespace:
             host.warn("is left out until the coordinator and all agents are of 0.3.0")
         elif service.key.name not in self.external_names:
             host.warn(f"is left out: it may be a host name, and a namespace may have {MOST_EXTERNAL}")
+
+
+def _check_published(service: Service, pods: list[Pod]) -> None:
+    if pods and service.replica is not None:
+        service.spec.at("type").warn("no port is published: only the Service's name can lead to one pod")
+    elif pods[1:]:
+        service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
 
 
 def _check_port(service: Service, port: Part) -> None:

@@ -307,7 +307,7 @@ def _set_ports(draft: Draft) -> None:
         draft.sources.uses.add(service.key)
         for port in service.ports if namespace.selected(service)[0].key == pod.key else ():
             published, target = service.published(port), target_of(port, pod)
-            if published and target and not namespace.holder_of(service, port):
+            if published and target and service.selects_all(pod) and not namespace.holder_of(service, port):
                 entry = {"port": target, "publish": published} | protocol_of(port)
                 draft.add("ports", entry, pod.template.at("metadata", "labels"))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import starmap
 
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.object_reader import Part
@@ -21,7 +22,7 @@ def near_miss(service: Service, pods: Mapping[Key, Mapping[str, str]]) -> str:
 
 def why_without_pods(service: Service, pods: Mapping[Key, Mapping[str, str]]) -> str:
     """Return why a Service selects none of ``pods``; empty if it selects one, or needs none."""
-    if service.type == "ExternalName" or any(map(service.matches, pods.values())):
+    if service.type == "ExternalName" or any(starmap(service.matches, pods.items())):
         return ""
     if not service.selector:
         return "it has no selector"

@@ -18,6 +18,9 @@ _PORTS: Final = range(1, 65536)
 #: The ports among which Kubernetes chooses a ``nodePort``.
 _NODE_PORTS: Final = range(30000, 32768)
 _SCHEMES: Final = {"http://": 80, "ws://": 80, "https://": 443}
+#: The labels that tell the pods of a StatefulSet apart.
+POD_NAME: Final = "statefulset.kubernetes.io/pod-name"
+_POD_INDEX: Final = "apps.kubernetes.io/pod-index"
 
 #: A port of the coordinator, and whether it is of UDP.
 Place = tuple[int, bool]
@@ -73,6 +76,7 @@ class Service:
             "cluster_ip": chosen if self.is_headless or is_usable_ip(chosen) else "",
             "unready": self.spec.at("publishNotReadyAddresses").flag(),
             "udp": self.has_udp,
+            **({} if self.replica is None else {"replica": self.replica}),
         }
 
     @cached_property
@@ -87,10 +91,22 @@ class Service:
 
     def selects(self, pod: Pod) -> bool:
         """Return whether the Service leads to a pod."""
-        return self.matches(pod.labels)
+        return self.matches(pod.key, pod.labels)
 
-    def matches(self, labels: Mapping[str, str]) -> bool:
-        """Return whether the Service leads to the pods of its namespace that have these labels."""
+    def selects_all(self, pod: Pod) -> bool:
+        """Return whether it leads to every replica, as published ports, domains and an engine's names do."""
+        return self.replica is None and self.selects(pod)
+
+    @cached_property
+    def replica(self) -> int | None:
+        """The number of the one pod of a StatefulSet that its selector names, if it names one."""
+        number = self.selector.get(_POD_INDEX) or self.selector.get(POD_NAME, "").rpartition("-")[2]
+        return int(number) if re.fullmatch("[0-9]{1,6}", number) else None
+
+    def matches(self, key: Key, labels: Mapping[str, str]) -> bool:
+        """Return whether the Service leads to a pod of an object of its namespace, which has these labels."""
+        if key.kind == "StatefulSet" and self.replica is not None:
+            labels = {**labels, POD_NAME: f"{key.name}-{self.replica}", _POD_INDEX: str(self.replica)}
         return self.type != "ExternalName" and bool(self.selector) and self.selector.items() <= labels.items()
 
     def place_of(self, port: Part) -> Place:

@@ -19,7 +19,7 @@ from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
 from swarmlet.model.text import program_name
-from swarmlet.model.workload import Assignment, OnPartition, host_ports
+from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec, host_access, host_ports, image_of
 from swarmlet.workloads.containers import exit_states, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
@@ -29,6 +29,7 @@ from swarmlet.workloads.containers.images import pulled_images
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.derived_images import Filling, uncovered, volumes_with_files
 from swarmlet.workloads.containers.images.emulators import is_emulated
+from swarmlet.workloads.containers.images.fetched_images import FetchedImages
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, as_asked, with_root
 from swarmlet.workloads.containers.isolation import StrictNetworks
 from swarmlet.workloads.containers.networks import ApplicationNetworks
@@ -88,8 +89,10 @@ class ContainerDriver:
         self.layers = Layers(engine, self._scratch)
         #: Returns whether the owner of this device lets containers begin as root.
         self.allows_root: Callable[[], bool] = lambda: False
-        #: The directory for large temporary files.
-        self.spool_dir: str | None = None
+        #: Returns whether the owner allows privileged containers. Blocks on the disk.
+        self.allows_privileged: Callable[[], bool] = lambda: False
+        #: The agent's data directory, which also takes large temporary files.
+        self.data_dir: str | None = None
         #: The volumes of this node.
         self.volumes: Volumes | None = None
         #: Ranges of ports that containers may open on this device.
@@ -109,7 +112,7 @@ class ContainerDriver:
         if problem is not None:
             raise error(Code.ENGINE_REFUSED, detail=problem)
         facts = await self._connected()
-        if begins_as_root(job.assignment.spec) and not self._allows_root(facts):
+        if begins_as_root(job.assignment.spec) and not self._allows_root(job.assignment.spec, facts):
             command = f"stratoswarm nodes grant {self._node.name} --allow root"
             raise error(
                 Code.ENGINE_REFUSED,
@@ -127,10 +130,12 @@ class ContainerDriver:
             await self._deliveries.bring(job.assignment.spec, pushed)
         elif await pulled_images.find(self._engine, image) is None:
             await self._engine.pull(image, None if self.login is None else await self.login(job))
+            if self.data_dir is not None:
+                await FetchedImages(self._engine, self.data_dir).add(image)
         if self._filling is None or not job.assignment.spec.files:
             return
         await self._filling.fetch(job.assignment.spec)
-        filled = await self._engine.image(request.image_of(job.assignment.spec))
+        filled = await self._engine.image(image_of(job.assignment.spec))
         if filled is not None:
             await self._filling.filled(filled, job.assignment.spec)
 
@@ -144,6 +149,8 @@ class ContainerDriver:
         for port in host_ports(assignment.spec):
             if not any(low <= port <= high for low, high in self.host_ports):
                 raise error(Code.PORT_NOT_LENT, port=str(port), node=self._node.name)
+        if host_access(assignment.spec) and not await asyncio.to_thread(self.allows_privileged):
+            raise error(Code.PRIVILEGED_NOT_ALLOWED, node=self._node.name)
         present = await self._engine.containers(assignment.assignment_id)
         if any(
             identity.may_stay(container, assignment) and container.container_id not in self._ends.runs
@@ -182,7 +189,7 @@ class ContainerDriver:
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if any(not file.access for file in assignment.spec.files):
                 body["Image"] = image.identity
-            run_class, body = _for_client(assignment, body)
+            run_class, body = _for_client(assignment, self._with_privileges(assignment, body, facts))
             try:
                 container_id, warnings = await self._create(assignment, body)
             except SwarmletError as failure:
@@ -195,8 +202,10 @@ class ContainerDriver:
         own = [] if job.step else [volume.path for volume in assignment.spec.volumes if not volume.file]
         if missed := features.missed_volumes(image.volumes, own, [place.target for place in grant.places]):
             warnings = (*warnings, missed)
+        warnings += self._without_raw_sockets(assignment, facts)
         note = features.note(assignment.spec.resources, facts, (*kept, *warnings))
         run = self._register(
+            assignment.spec,
             run_class(
                 self._engine,
                 container_id,
@@ -206,11 +215,11 @@ class ContainerDriver:
                 program=program,
                 port=assignment.spec.port,
                 network_of=body["Labels"].get(identity.LABEL_NETWORK_OF, ""),
-            )
+            ),
         )
         run.image_check, run.is_warning = _image_check(job, image), bool(missed or any(kept))
         try:
-            await self._scratch.fill(job, container_id, self.spool_dir)
+            await self._scratch.fill(job, container_id, self.data_dir)
             await self._give(run, assignment, image, places, grant)
             if not job.step:
                 await self._hold_volumes(assignment, held=not places.is_root)
@@ -226,6 +235,25 @@ class ContainerDriver:
             await self._discard(container_id)
             raise await with_holder(cause, assignment.spec, self._engine.place("")[0]) from failure
         return run
+
+    def _with_privileges(
+        self, assignment: Assignment, body: dict[str, Any], facts: features.EngineFeatures
+    ) -> dict[str, Any]:
+        """Return a create request with what its container may do beyond the usual sandbox."""
+        if host := host_access(assignment.spec):
+            from swarmlet.workloads.containers.host_access import with_access  # noqa: PLC0415 - rare
+
+            return with_access(body, host, facts)
+        if assignment.file_capabilities and self._allows_root(assignment.spec, facts):
+            return body | {"HostConfig": body["HostConfig"] | {"SecurityOpt": []}}
+        return body
+
+    def _without_raw_sockets(self, assignment: Assignment, facts: features.EngineFeatures) -> tuple[str, ...]:
+        """Return a warning if the programs of a container do not get the capabilities in their files."""
+        if not assignment.file_capabilities or self._allows_root(assignment.spec, facts):
+            return ()
+        command = f"stratoswarm nodes grant {self._node.name} --allow root"
+        return (f"programs such as ping get no raw sockets until an administrator runs  {command}",)
 
     async def _begin(self, run: ContainerRun, assignment: Assignment, buffer: LogBuffer) -> None:
         """Start a created container, whose output goes to ``buffer``."""
@@ -247,8 +275,14 @@ class ContainerDriver:
         )
         grant = await self._providers.grant(job._replace(declared=declared))
         grant = grant.plus(await self._scratch.grant(job))
+        if host := host_access(assignment.spec):
+            from swarmlet.workloads.containers.host_access import mounts  # noqa: PLC0415 - rare
+
+            grant = grant.plus(mounts(host, self._engine.path, facts))
         held = not step.image and any(place.held for place in grant.places)
-        places = with_root(assignment.spec, image, places, allowed=self._allows_root(facts), held=held)
+        places = with_root(
+            assignment.spec, image, places, allowed=self._allows_root(assignment.spec, facts), held=held
+        )
         if self._filling is not None:
             grant = grant.plus(await self._filling.mounts(assignment, image, places.owner, grant))
         return places, grant
@@ -287,7 +321,7 @@ class ContainerDriver:
     async def _image(self, assignment: Assignment) -> Image:
         """Return the local image of an assignment, with the files and wishes of its workload."""
         spec = assignment.spec
-        image = await self._engine.image(request.image_of(spec))
+        image = await self._engine.image(image_of(spec))
         if image is None:
             raise NotYetError(
                 error(Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="it was removed meanwhile")
@@ -326,8 +360,8 @@ class ContainerDriver:
         if not request.is_read_only(assignment.spec):
             self.layers.add(container_id, assignment.assignment_id)
 
-    def _allows_root(self, facts: features.EngineFeatures) -> bool:
-        return facts.maps_root or self.allows_root()
+    def _allows_root(self, spec: WorkloadSpec, facts: features.EngineFeatures) -> bool:
+        return facts.maps_root or self.allows_root() or bool(host_access(spec))
 
     async def _hold_volumes(self, assignment: Assignment, *, held: bool) -> None:
         """Record whether the volumes of a container belong to the user that it has without root."""
@@ -372,7 +406,7 @@ class ContainerDriver:
             if adopted is not None or assignment.spec.one_off or not identity.matches(container, assignment):
                 await self._engine.remove(container.container_id)
                 continue
-            image = await self._engine.image(request.image_of(assignment.spec))
+            image = await self._engine.image(image_of(assignment.spec))
             signal = "SIGTERM" if image is None else as_asked(image, assignment.spec).stop_signal
             note = features.note(assignment.spec.resources, facts)
             lacks_root = container.labels.get(identity.LABEL_LACKS) == "root"
@@ -389,6 +423,7 @@ class ContainerDriver:
             # After ``docker restart`` the engine's log has the earlier run, which the buffer has too.
             state = await self._engine.state(container.container_id) if buffer.end else None
             adopted = self._register(
+                assignment.spec,
                 ContainerRun(
                     self._engine,
                     container.container_id,
@@ -398,7 +433,7 @@ class ContainerDriver:
                     program=program,
                     port=assignment.spec.port,
                     network_of=container.labels.get(identity.LABEL_NETWORK_OF, ""),
-                )
+                ),
             )
             adopted.is_started = True
             adopted.image_check = image and _image_check(job, image)
@@ -484,7 +519,11 @@ class ContainerDriver:
         except SwarmletError as failure:
             self._trouble = str(failure)  # a later sweep removes it
 
-    def _register(self, run: ContainerRun) -> ContainerRun:
+    def _register(self, spec: WorkloadSpec, run: ContainerRun) -> ContainerRun:
+        if host := host_access(spec):
+            from swarmlet.workloads.containers.host_access import watch  # noqa: PLC0415 - rare
+
+            self._spawn(watch(run, host, self._engine, self.allows_privileged))
         self._ends.watch(run)
         run.ended.add_done_callback(lambda _: self._forget(run))
         return run

@@ -18,6 +18,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link import interfaces
 from swarmlet.model.digest import sha256, sha256_hex
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import Together
@@ -198,7 +199,7 @@ class ApplicationNetworks:
                 if free_subnet(ranges, ()) is None:
                     return
                 await self._engine.ask(f"/networks/{name}", "DELETE")
-            if (part := free_subnet(ranges, [*_subnets(networks), *refused])) is None:
+            if (part := free_subnet(ranges, [*_subnets(networks), *refused, *interfaces.routed()])) is None:
                 break
             if await self._make_part(body, part):
                 return

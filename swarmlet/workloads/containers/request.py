@@ -1,7 +1,7 @@
 """Builds the requests for the engine from a job alone (W1, W4). Pure.
 
 This module sets each field of a create request: no setting of a workload reaches the engine unless a line
-here copies it. So no privilege, bind, device, capability or host namespace ever can.
+here copies it. Only ``host_access.py`` adds privileges, and only for a node whose owner allows them.
 
 Network: a container gets the engine's default bridge, its own network namespace without published ports, when
 the engine has that bridge, else none. A workload without any network would be of little use (sensor data must
@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root
 from swarmlet.model.spec import (
     NETWORK_CAPABILITIES,
@@ -25,7 +24,7 @@ from swarmlet.model.spec import (
     Network,
     Port,
 )
-from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
+from swarmlet.model.workload import Assignment, Resources, WorkloadSpec, image_of
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, hostname_of, labels
 from swarmlet.workloads.containers.images.user_and_paths import Folder, Places
@@ -51,18 +50,6 @@ _FILE_CAPABILITY = "NET_BIND_SERVICE"
 _LOOPBACK = "127.0.0.1"
 
 _NOTHING = Grant()
-
-
-def image_of(spec: WorkloadSpec) -> str:
-    """Return the engine's name for the image of a specification; an image of the cluster has our own name.
-
-    That name belongs to no registry, so that no engine ever looks for it elsewhere.
-    """
-    image = spec.image or ""
-    if spec.pushed is None:
-        return image
-    readable = to_node_name(image.rpartition("/")[2].partition(":")[0]) or "image"
-    return f"localhost/swarmlet/{readable}:{spec.pushed.digest}"
 
 
 def is_read_only(spec: WorkloadSpec) -> bool:
@@ -181,6 +168,7 @@ def _given(grant: Grant, facts: EngineFeatures) -> dict[str, Any]:
             **({"VolumeOptions": {"NoCopy": True}} if place.is_scratch else {}),
         }
         for place in grant.places
+        if not place.bind
     ]
     # Only ``Binds`` can ask for a label, which then holds for all mounts of those files. They cannot replace
     # the mounts: Docker creates a source that it does not see, and the container would start without it.
@@ -197,7 +185,10 @@ def _given(grant: Grant, facts: EngineFeatures) -> dict[str, Any]:
     groups = {str(gid) for gid in granted if gid is not None}
     options = {
         "Mounts": mounts,
-        "Binds": [f"{source}:/dev/.swarmlet-{number}:ro,z" for number, source in enumerate(labelled)],
+        "Binds": [
+            *(f"{source}:/dev/.swarmlet-{number}:ro,z" for number, source in enumerate(labelled)),
+            *(f"{place.source}:{place.target}:{place.bind}" for place in grant.places if place.bind),
+        ],
         "Devices": devices,
         "GroupAdd": sorted(groups),
         "DeviceRequests": list(grant.requests),

@@ -97,14 +97,16 @@ def with_names(hosts: str, names: Mapping[str, str], ours: Collection[str], own:
 
     A name stays at the container's ``own`` addresses, and at any other unless it is in ``ours``.
     """
-    lines, present = list[str](), set[str]()
+    lines, written, taken = list[str](), set[str](), set[str]()
     for line in hosts.splitlines():
         address, *given = line.partition("#")[0].split() or [""]
         is_ours = address in ours or (" ".join(given) in ours and address not in {*own, "127.0.0.1"})
         if not is_ours or all(names.get(name) == address for name in given):
             lines.append(line)
-            present.update(name.lower() for name in given)
-    lines += (f"{address}\t{name}" for name, address in names.items() if name not in present)
+            written.update(given)
+            taken.update(() if is_ours else map(str.lower, given))
+    missing = (name for name in names if name not in written and name.lower() not in taken)
+    lines += (f"{names[name]}\t{name}" for name in missing)
     return "".join(f"{line}\n" for line in lines)
 
 

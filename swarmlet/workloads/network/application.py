@@ -77,8 +77,8 @@ class ApplicationAddresses:
             form: address
             for route in sorted(self._parts.table.routes_of(member), key=lambda route: route.service)
             if (address := external.get(route.external) if route.external else addresses.get(route.service))
-            for name in route.names
-            if not (is_together and name in route.of_engine)
+            for name in route.spelled_names
+            if not (is_together and name.lower() in route.of_engine)
             for form in ((name, f"{name}.") if name.endswith(".cluster.local") else (name,))
         }
 

@@ -86,9 +86,9 @@ class ContainerAddresses:
                     :1
                 ]
             if replica == assignment.replica or route.service == spec.name:
-                names |= dict.fromkeys(names.keys() & route.names, str(address))
+                names |= dict.fromkeys(names.keys() & route.spelled_names, str(address))
         given = {hostname.lower(), *_given_names(spec)}
-        hosts += (f"{host}:{at}" for host, at in names.items() if host not in given)
+        hosts += (f"{host}:{at}" for host, at in names.items() if host.lower() not in given)
 
     def add_variables(self, member: Member, body: dict[str, Any]) -> None:
         """Add the variables of Services to the request for a container, but for those that it has."""
@@ -119,7 +119,9 @@ class ContainerAddresses:
                 application.follow()
                 names = application.names(member, is_together=bool(spec.together))
                 # A name moves when its network is created again with another subnet.
-                view.write_names(names, {*application.addresses.values(), *names.keys() - _given_names(spec)})
+                given = _given_names(spec)
+                ours = (name for name in names if name.lower() not in given)
+                view.write_names(names, {*application.addresses.values(), *ours})
         for app, application in self._applications.items():
             application.callers = callers[app]
         for app in (self._applications.keys() | table.addresses.keys()) - table.routes.keys():

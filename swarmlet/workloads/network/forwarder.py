@@ -35,6 +35,8 @@ logger = logging.getLogger(__name__)
 
 #: Seconds for which a node is asked last after it was too slow: it may have lost power.
 _SHUNNED_S: Final = 15.0
+#: The most ports of a workload that are open before it listens on them.
+_MOST_EXPECTED: Final = 128
 
 _T = TypeVar("_T")
 OpenTarget = Callable[[ReplicaTarget], AbstractAsyncContextManager[StreamDescriptors]]
@@ -86,6 +88,15 @@ class Forwarder:
                 set[int]().union(*self._own(backend).values(), *elsewhere), dict(backend.ports)
             )
         return served & {*route.declared} if route.is_declared_only else served
+
+    def expected(self, route: Route) -> set[int]:
+        """Return the declared ports of a workload that listens on one of them, and may open the others soon.
+
+        They accept connections and hold them for a few seconds: an FTP server tells its client of a port
+        before any node has seen it.
+        """
+        declared = set[int]() if route.cluster_ip else {*route.declared[:_MOST_EXPECTED]}
+        return declared if len(declared) > 1 and declared & self.served(route) else set()
 
     def _own(self, backend: Backend) -> Mapping[str, tuple[int, ...]]:
         """Return the replicas of this node that count for a backend, with their ports."""

@@ -279,13 +279,11 @@ class NodeNetwork:
                 of_workload = (ready if is_ready(replica) else unready).setdefault(assignment.workload_id, {})
                 of_workload[assignment.assignment_id] = tuple(sorted(ports)[:MOST_PORTS])
         self.forwarder.ready, self.forwarder.unready = ready, unready
-        routes = (route for of_app in self.table.routes.values() for route in of_app.values())
-        served = {
-            ServicePort(one.app, one.service, port): one
-            for one in routes
-            for port in self.forwarder.served(one)
-        }
-        self._open_ports.update(served, self._now(), {port for port in served if is_foreign(served[port])})
+        routes = [route for of_app in self.table.routes.values() for route in of_app.values()]
+        served = _by_port(routes, self.forwarder.served)
+        expected = _by_port(routes, self.forwarder.expected).keys() - served.keys()
+        spare = {*expected, *(port for port in served if is_foreign(served[port]))}
+        self._open_ports.update([*served, *expected], self._now(), spare)
 
     def _ports(self, assignment: Assignment, run: Run, of_device: Callable[[], set[int]]) -> Collection[int]:
         """Return the ports at which a replica listens; its declared ones if the kernel does not tell."""
@@ -369,6 +367,12 @@ class NodeNetwork:
 def _has_own_network(spec: WorkloadSpec) -> bool:
     """Return whether a workload may be in the network of its application; the proxy needs none."""
     return spec.kind.has_own_network and spec.network is Network.DEFAULT and not spec.proxy
+
+
+def _by_port(
+    routes: list[net.Route], ports_of: Callable[[net.Route], set[int]]
+) -> dict[ServicePort, net.Route]:
+    return {ServicePort(one.app, one.service, port): one for one in routes for port in ports_of(one)}
 
 
 def _listening(replicas: Replicas, workload_id: str) -> dict[str, tuple[int, ...]]:

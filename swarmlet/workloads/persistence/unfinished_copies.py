@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import os
+import threading
 import time
 from pathlib import Path
 
@@ -34,9 +36,24 @@ def make(data_dir: str) -> Path:
     return directory
 
 
+def remove_later(transfer: str) -> None:
+    """Free the name of a transfer at once, and remove its files in the background.
+
+    That takes a second for each gigabyte. What an exit of the agent leaves goes with the next :func:`sweep`.
+    """
+    used = Path(f"{transfer}.{os.urandom(4).hex()}.used")
+    Path(transfer).rename(used)
+    threading.Thread(target=_remove, args=(used,), name="removal", daemon=True).start()
+
+
+def _remove(used: Path) -> None:
+    with contextlib.suppress(OSError):
+        _native.remove_tree(str(used))
+
+
 def sweep(data_dir: str) -> None:
     """Remove the transfers that nobody has continued for a day."""
     with contextlib.suppress(OSError):
         for transfer in _directory(data_dir).iterdir():
-            if transfer.stat().st_mtime < time.time() - KEPT_S:
+            if transfer.suffix == ".used" or transfer.stat().st_mtime < time.time() - KEPT_S:
                 _native.remove_tree(str(transfer))

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 
 from swarmlet.config.folders import find_folder
+from swarmlet.config.sharing import Sharing
 from swarmlet.errors import Code, error
-from swarmlet.model.folders import FoundFolder, ListedFolder
+from swarmlet.model.folders import FoundFolder, share_command
 from swarmlet.model.spec import Folder
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.resources.grants import Grant, HostPath
@@ -16,9 +17,9 @@ from swarmlet.workloads.resources.grants import Grant, HostPath
 class FolderProvider:
     """Grants folders; several replicas may have the same folder."""
 
-    def __init__(self, listed: Sequence[ListedFolder], node: Node, data_dir: str) -> None:
-        """Grant the folders in ``listed``, and nothing that holds ``data_dir``."""
-        self._listed = {folder.name: folder for folder in listed}
+    def __init__(self, sharing: Callable[[], Sharing], node: Node, data_dir: str) -> None:
+        """Grant the folders that ``sharing`` returns, and nothing that holds ``data_dir``."""
+        self._sharing = sharing
         self._node = node
         self._data_dir = data_dir
         #: Returns why the replica with an id does not get a path in place; without it none does.
@@ -35,7 +36,8 @@ class FolderProvider:
 
     async def _mount(self, wanted: Folder, job: Job) -> HostPath:
         if not wanted.source:
-            return await asyncio.to_thread(self.place, wanted)
+            host_path = (job.assignment.host_paths or {}).get(wanted.name, "")
+            return await asyncio.to_thread(self.place, wanted, host_path)
         why = "this node mounts nothing in place"
         if self.why_unmounted is None or (
             why := await self.why_unmounted(wanted.source, job.assignment.assignment_id)
@@ -46,14 +48,19 @@ class FolderProvider:
             )
         return HostPath(wanted.source, "/" + wanted.path.strip("/"), writable=not wanted.read_only)
 
-    def place(self, wanted: Folder) -> HostPath:
-        """Return a lent folder, or raise as :meth:`grant` does. Blocks on the disk."""
-        folder = self._listed.get(wanted.name)
+    def place(self, wanted: Folder, host_path: str = "") -> HostPath:
+        """Return a shared folder, or raise as :meth:`grant` does. Blocks on the disk.
+
+        With ``host_path``, a folder of that name with another path is refused.
+        """
+        folder = next((one for one in self._sharing().folders if one.name == wanted.name), None)
         if folder is None:
-            hint = f"add  {wanted.name}=/PATH  to SWARM_FOLDERS and start the agent again"
-            found = FoundFolder("its owner does not lend it", hint)
+            found = FoundFolder("it is not shared", share_command(f"{wanted.name}={host_path or '/PATH'}"))
+        elif host_path and folder.path != host_path:
+            fix = f"run  {share_command(host_path)}  and then deploy the app again"
+            found = FoundFolder(f"it is {folder.path} now, and the app uses {host_path}", fix)
         elif folder.read_only and not wanted.read_only:
-            found = FoundFolder("its owner lends it to read alone", "leave  :ro  out of SWARM_FOLDERS")
+            found = FoundFolder("it is shared read-only", share_command(folder.path))
         else:
             found = find_folder(folder, self._data_dir, remember=True)
         if folder is None or found.trouble:

@@ -34,6 +34,7 @@ class HostPath(NamedTuple):
         begin: Puts the first content there, which has to happen before the replica starts.
         is_scratch: Whether it is a scratch directory, which begins empty and is open to all users.
         relabel: Whether the agent made it for a container alone, so that it may get SELinux's label for that.
+        bind: For a path of the host system, the options of its bind mount.
     """
 
     source: str
@@ -45,6 +46,7 @@ class HostPath(NamedTuple):
     group: int | None = None
     is_scratch: bool = False
     relabel: bool = False
+    bind: str = ""
 
 
 class Device(NamedTuple):

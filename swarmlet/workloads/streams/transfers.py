@@ -8,6 +8,7 @@ import os
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
+from typing import Final
 
 import msgspec
 
@@ -46,6 +47,9 @@ from swarmlet.workloads.resources.volumes import Volumes
 from swarmlet.workloads.streams import folder_backups
 from swarmlet.workloads.streams.volume_export import Exporter
 from swarmlet.workloads.streams.volume_install import Installer
+
+#: The bytes of received chunks whose removal delays nothing noticeably.
+_QUICKLY_REMOVED: Final = 64 * 1024 * 1024
 
 
 class Transfers:
@@ -126,7 +130,7 @@ class Transfers:
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
         settings = self._settings
         path = (
-            FolderProvider(settings.folders, settings.node, settings.data_dir)
+            FolderProvider(settings.sharing, settings.node, settings.data_dir)
             .place(Folder(folder, "/", read_only=read_only))
             .source
         )
@@ -201,7 +205,8 @@ class Transfers:
         with contextlib.ExitStack() as opened:
             staged = await in_thread(partial(opened.enter_context, staging(path)))
             losses = await self._installer.install(target, staged) if target.owners else ()
-            await in_thread(staged.discard)
+            is_large = target.owners and staged.size > _QUICKLY_REMOVED  # the application waits to start
+            await in_thread(partial(unfinished_copies.remove_later, path) if is_large else staged.discard)
         return losses
 
     async def _mark(self, target: MarkTarget) -> None:

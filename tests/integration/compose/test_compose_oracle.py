@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-import subprocess
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -67,7 +66,7 @@ def test_each_key_that_needs_a_special_machine_is_refused_or_a_row() -> None:
     result = converted(FILES / "special.yaml")
     assert [notice for notice in result.lost if not is_row(notice)] == []
     told = {key_of(notice) for notice in (*result.lost, *result.faults)}
-    assert services_of("special.yaml")["special"].keys() - told == {"image"}
+    assert services_of("special.yaml")["special"].keys() - told == {"image", "build"}
 
 
 def test_groups_are_warned_of_also_beside_devices(tmp_path: Path) -> None:
@@ -79,9 +78,7 @@ def test_groups_are_warned_of_also_beside_devices(tmp_path: Path) -> None:
 @pytest.fixture
 def project(tmp_path: Path) -> Iterator[Path]:
     """The folder of the file, which Compose has made containers of."""
-    version = subprocess.run("docker-compose version --short", shell=True, capture_output=True, check=False)  # noqa: S602
-    if version.returncode or version.stdout.startswith(b"1.") or os.geteuid():
-        pytest.skip("needs root and Docker Compose 2 or newer: use scripts/engines.sh")
+    oracle.needs_compose()
     folder = shutil.copytree(FILES, tmp_path / f"oracle{uuid.uuid4().hex[:8]}")
     for name in ("file", "file-ro", "folder/file", "folder-ro/file"):
         (folder / name).parent.mkdir(exist_ok=True)

@@ -1,8 +1,8 @@
 """``make proof ONLY=compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
 
 ``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). A need
-``never:...`` is one that no workload gets. The containers are compared with those of Docker Compose too.
-``STRATOSWARM`` names another program than that of the checkout.
+``never:...`` is one that only a privileged workload gets. The containers are compared with those of Docker
+Compose too. ``STRATOSWARM`` names another program than that of the checkout.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from swarmlet.manifests.compose.differences import Difference
 from tests.fakes.images import build_program
 from tests.integration import stand_ins
 from tests.integration.harness import World, eventually
+from tests.integration.internet import caddy
 from tests.integration.needs import Application
 
 CASES = os.environ.get("CASES", "")
@@ -78,6 +79,7 @@ class Owner:
         self._world, self._folder = world, folder
         self.without: list[str] = []
         self.steps: list[str] = []
+        self._options: list[str] = []
         self._up()
 
     def _up(self, **settings: str) -> None:
@@ -90,27 +92,42 @@ class Owner:
 
     def deploy(self) -> subprocess.CompletedProcess[str]:
         options = ["--without", ",".join(self.without)] if self.without else []
-        return self._world.stratoswarm("deploy", str(self._folder), "--detach", *options, timeout_s=300)
+        return self._world.stratoswarm(
+            "deploy", str(self._folder), "--detach", *options, *self._options, timeout_s=300
+        )
 
-    def follow(self, answer: str, *, needs_device: bool) -> None:
+    def follow(self, answer: str, *, needs_device: bool, needs_host: bool) -> None:
         """Take the steps of one answer."""
         for command in sorted(set(re.findall(r"stratoswarm (nodes grant \S+ --allow [\w,-]+)", answer))):
             self._world.stratoswarm_ok(*command.split())
             self.steps.append(command)
         keys = re.findall(r"--without (\S+)  (?:leaves out what|once)", answer)
+        if needs_host and "swarmlet privileged on" in answer:
+            self._on_node("privileged", "on")
+            keys, self._options = [], ["--privileged"]
+            self.steps.append("--privileged")
         if needs_device and (setting := re.search(r"add (\S+) to SWARM_DEVICES", answer)):
             self._up(SWARM_DEVICES=setting[1])
             self.steps.append(setting[0])
         elif "--without devices" in answer:
             keys.append("devices")
-        if folders := re.findall(r"Set  SWARM_FOLDERS=([^=]+)=([^\s:]+)", answer):
-            self._up(
-                SWARM_FOLDERS=",".join(f"{name}={self._made(path)}" for name, path in dict(folders).items())
-            )
-            self.steps.append(f"lend {', '.join(dict(folders))}")
+        if paths := sorted({*re.findall(r"Run  swarmlet share '?(?:[^=\s]+=)?([^\s:']+)", answer)}):
+            self._on_node("share", *(str(self._made(path)) for path in paths))
+            self.steps.append(f"share {', '.join(paths)}")
         if keys:
             self.without = ",".join(keys).split(",")
             self.steps.append(f"--without {','.join(keys)}")
+
+    def turn_domains_on(self, answer: str) -> list[str]:
+        """Take the step for the domains that an answer names, and return their addresses."""
+        self._up(SWARM_READABLE_DIRS=str(Path(caddy()).parent))
+        self._world.stratoswarm_ok("domains", "on", "--program", caddy())
+        self.steps.append("domains on")
+        return re.findall(r"(http://\S+) is not served", answer)
+
+    def _on_node(self, *words: str) -> None:
+        done = self._world.swarmlet(*words, "--data-dir", str(self._world.cluster_dir / "node"))
+        assert done.returncode == 0, done.stderr
 
     def _made(self, path: str) -> Path:
         """Make a folder of the device among the test's own, and let the file name it there."""
@@ -131,14 +148,20 @@ def test_a_published_file_is_not_broken_in_silence(
     with stand_ins.devices(services if "device" in needs else {}):
         owner = Owner(world, folder)
         first = done = owner.deploy()
-        unmet = [need for need in needs if need.startswith("never:")]
-        if first.returncode and not unmet:
-            owner.follow(first.stderr, needs_device="device" in needs)
+        unmet, needs_host = [], any(need.startswith("never:") for need in needs)
+        if first.returncode:
+            owner.follow(first.stderr, needs_device="device" in needs, needs_host=needs_host)
             done = owner.deploy()
         if not done.returncode:
+            replaced = re.findall(r"services\.(\S+) is left out, with its ports", done.stderr)
+            services = {
+                name: one for name, one in services.items() if name not in {*owner.without, *replaced}
+            }
             application = Application(world, engine, folder, services, needs)
             told = [*owner.without, *(key for text, key in UNKEPT.items() if re.search(text, done.stderr))]
             unmet += [*application.unmet(owner.deploy), *application.differences(told)]
+            if replaced:  # by the cluster's proxy
+                unmet += application.domains(owner.turn_domains_on(done.stderr))
     if done.returncode:
         verdicts[case] = REFUSED
     elif not unmet:

@@ -21,11 +21,10 @@ from swarmlet.client.docker.image_export import Archive
 from swarmlet.client.docker.image_upload import _Engine
 from swarmlet.client.uploads import Brought
 from swarmlet.model.spec import Pushed
-from swarmlet.model.workload import Kind, WorkloadSpec
+from swarmlet.model.workload import Kind, WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.images import registry
 from swarmlet.workloads.containers.images.delivery import Deliveries
-from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
 from tests.fakes.images import built_image

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from swarmlet.model import oci
 from swarmlet.model.spec import Pushed
+from swarmlet.model.workload import image_of
 from swarmlet.transfer.messages import Entry, EntryKind
 from swarmlet.transfer.tree_reader import Item
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.derived_images import Filling
-from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.containers.storage.volume_copies import Incoming, VolumeCopies
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes
 from swarmlet.workloads.driver_protocol import Node

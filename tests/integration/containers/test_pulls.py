@@ -122,6 +122,25 @@ def test_a_pull_updates_what_changed_and_a_revert_brings_the_earlier_image_back(
         assert (away.returncode, "deploy without --pull" in away.stderr) == (1, True)
 
 
+def test_a_node_removes_the_images_that_it_fetched_once_no_workload_needs_them(
+    world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
+) -> None:
+    names = [hub.publish(tag, "out", tag, "out", hub.image, "sleep", "forever") for tag in "abcd"]
+    engine.pull(names[0])  # the owner's
+
+    def present() -> str:
+        tags = {tag for image in engine.images() for tag in image["RepoTags"] or ()}
+        return "".join(name[-1] for name in names if name in tags)
+
+    with one_node(world, engine):
+        for name in names:
+            world.stratoswarm_ok("deploy", compose(tmp_path, web={"image": name}))
+        eventually(lambda: present() == "acd", "the removal of the version before the last two")
+        world.stratoswarm_ok("stop", "--app", "shop")
+        world.stratoswarm_ok("rm", "shop")
+        eventually(lambda: present() == "a", "the removal of the images of a removed app")
+
+
 def test_a_new_image_for_another_processor_restarts_nothing_and_keeps_the_way_back(
     world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
 ) -> None:

@@ -531,6 +531,20 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     tab.errors.clear()
 
 
+def test_an_administrator_allows_a_privileged_service_by_a_checkbox(tab: Tab) -> None:
+    page = tab.open("run/file")
+    box, allow = page.get_by_role("textbox", name="A Compose file"), page.get_by_label("Give it the access")
+    box.fill("docker run --privileged --name hub nginx")
+    button(page, "Check")
+    expect(allow).not_to_be_checked()
+    assert tab.findings() == []
+    allow.check()
+    expect(page.get_by_role("alert")).to_contain_text("no node can")
+    box.fill(box.input_value() + "\n")
+    expect(allow).to_have_count(0)
+    tab.errors.clear()
+
+
 def test_pasted_manifests_are_checked_and_stored(world: World, tab: Tab) -> None:
     page = tab.open("run/file")
     page.get_by_role("textbox", name="A Compose file").fill(MANIFEST)

@@ -117,6 +117,6 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
             shutil.rmtree(lost)
         new = estate.follow_sheet(["git"])
         says(new, "db", f"nas anew {PASSWORD} {SECRET}.")
-        assert (new.directory / "photos/cat.jpg").read_text() == "a cat"
+        assert (photos / "cat.jpg").read_text() == "a cat"
         view = new.ask("/v1/offsite")
         assert (view["node"], view["folders"]) == ("anew", ["backups", "photos"])

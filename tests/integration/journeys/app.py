@@ -11,6 +11,9 @@ from tests.integration.journeys.plan import Journey
 
 NAME, PORT, DOMAIN, IMAGE, SETTING = "shop", 8080, "shop.local", "shell:latest", "colour=green"
 SECRET_NAME, SECRET, VARIABLE = "shop.db.password", "planted-secret-77", "planted-variable-88"
+#: Behind a front proxy the app has a public name, and lets in one visitor, whom the proxy's headers name.
+PUBLIC = {"name": "shop.example.com", "from": ["203.0.113.9"]}
+FORWARDED = {"Host": PUBLIC["name"], "X-Forwarded-For": "203.0.113.9", "X-Forwarded-Proto": "https"}
 #: Seconds for a new version to work. With the default, a journey would take more than ten minutes.
 DEADLINE_S = 50
 
@@ -76,7 +79,8 @@ def document(
         workloads["store"]["together"] = {"after": {"prepare": "succeeded"}}
     if entry := workloads.get("front" if journey.reach == "name" else "store"):
         port = {"port": 8000} if journey.has_containers else {}
-        entry |= {"domain": DOMAIN} if journey.reach == "domain" else {"ports": [{"publish": PORT, **port}]}
+        domain = PUBLIC if journey.reach == "front-proxy" else DOMAIN
+        entry |= {"domain": domain} if journey.has_domain else {"ports": [{"publish": PORT, **port}]}
     is_together = journey.has_containers and journey.layout in {"one-node", "pinned"}
     return {"app": NAME, "workloads": workloads, **({"together": True} if is_together else {})}
 
@@ -85,7 +89,8 @@ def _store(journey: Journey, version: int, mode: str, *, is_whole: bool) -> dict
     root = "/" if journey.has_containers else "./"
     data = f"{root}data" if journey.keeps_records else "/tmp/data" if journey.has_containers else "data"
     words = str(version), mode, data, f"{root}app.conf", _ANSWER
-    store = _workload(journey, _STORE, *words, node="right" if journey.layout == "pinned" else "")
+    script = "mount -t tmpfs none /dev/shm || exit 9" * (journey.work == "privileged") + _STORE
+    store = _workload(journey, script, *words, node="right" if journey.layout == "pinned" else "")
     store |= {
         "replicas": 2 if journey.layout == "two-replicas" and is_whole else 1,
         "env": {"TOKEN": VARIABLE},
@@ -94,7 +99,8 @@ def _store(journey: Journey, version: int, mode: str, *, is_whole: bool) -> dict
         **({} if journey.user == "restricted" else {"secret_env": {"PASSWORD": SECRET_NAME}}),
     }
     if journey.has_containers:
-        store["container"] = {"directory": "/tmp"}
+        host = {"host": {"privileged": True}} if journey.work == "privileged" else {}
+        store["container"] = {"directory": "/tmp", **host}
     elif journey.reach == "name" and journey.action not in {"scale", "restore-as"}:  # one on each node
         store["port"] = 8000
     if journey.work == "script":

@@ -62,7 +62,7 @@ class Cluster:
         (secret := home.directory / "secret").write_text(app.SECRET)
         self.admin("secret", "set", app.SECRET_NAME, "--file", str(secret))
         (home.directory / "start.py").write_text(app.SCRIPT)
-        if journey.reach == "domain" or journey.action in RESTORES:
+        if journey.has_domain or journey.action in RESTORES:
             self._add_gate()
 
     def _add_gate(self) -> None:
@@ -73,8 +73,11 @@ class Cluster:
             self._join("gate", "ports,docker,root", SWARM_DOCKER_HOST=self._estate.engine("gate"), **settings)
         else:
             self._join("gate", "ports", **settings)
-        if self.journey.reach == "domain":
-            self.admin("domains", "on", "gate", "--program", caddy())
+        if self.journey.has_domain:
+            front = "--behind", self.home.desk.address, "--private", "example.com"
+            self.admin(
+                "domains", "on", "gate", "--program", caddy(), *front * (self.journey.reach != "domain")
+            )
 
     def copy_offsite(self) -> None:
         """Turn the off-site copies on, and wait for the first one."""
@@ -120,10 +123,20 @@ class Cluster:
             list(second.load_image(b"".join(first.get_image(app.IMAGE))))
 
     def _join(self, name: str, allow: str, **settings: str) -> None:
-        self._settings[name] = {"SWARM_DOCKER_HOST": "off", **settings}
         token = self.home.token("--allow", allow + ",device" * ("SWARM_FOLDERS" in settings))
+        is_released = self.journey.event == "upgrade" or "JOURNEY_RELEASE" in os.environ
+        shared = "" if is_released else settings.pop("SWARM_FOLDERS", "")
+        self._settings[name] = {"SWARM_DOCKER_HOST": "off", **settings}
         self.agents[name] = self.home.device(name, token=token, **self._settings[name])
         self.home.wait_state(name, "ready", 90)
+        if shared:
+            self._as_owner(name, "share", shared)
+        if self.journey.work == "privileged":
+            self._as_owner(name, "privileged", "on")
+
+    def _as_owner(self, node: str, *words: str) -> None:
+        done = self.home.swarmlet(*words, "--data-dir", str(self.home.directory / node))
+        assert done.returncode == 0, done.stderr
 
     # ---- commands
 
@@ -135,6 +148,7 @@ class Cluster:
 
     def command(self, *words: str, is_admin: bool = False) -> Done:
         """Run a command as the user of the journey."""
+        words += ("--privileged",) * (words[0] == "deploy" and self.journey.work == "privileged")
         return self._run([*self.home.of_cluster.stratoswarm, *words], is_admin=is_admin)
 
     def script(self, *words: str) -> Done:
@@ -161,7 +175,7 @@ class Cluster:
 
     def connect(self) -> http.client.HTTPConnection:
         """Return a visitor's connection to the app."""
-        home, is_domain = self.home, self.journey.reach == "domain"
+        home, is_domain = self.home, self.journey.has_domain
         address = (home.host("gate").address, 80) if is_domain else (home.desk.address, app.PORT)
         client = http.client.HTTPConnection(*address)
         client.sock = socket_on(home.desk)

@@ -9,6 +9,8 @@ import sys
 import time
 from pathlib import Path
 
+from msgspec import UNSET
+
 from swarmlet.client import Swarm
 from swarmlet.client.wait import is_over
 from swarmlet.errors import SwarmletError, error
@@ -23,9 +25,15 @@ from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 
 
+def is_privileged(file: str) -> bool:
+    return '"privileged"' in Path(file).read_text()
+
+
 def paste(swarm: Swarm, file: str) -> None:
     deployments = swarm.api.deployments
-    found = deployments.translate(PastedFile(text=Path(file).read_text()))
+    found = deployments.translate(
+        PastedFile(text=Path(file).read_text(), privileged=is_privileged(file) or UNSET)
+    )
     assert found.request, found.faults
     for digest, content in found.contents.items():
         deployments.upload(digest, iter([content]), len(content), offset=0, size=len(content))
@@ -75,7 +83,7 @@ def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
     api = swarm.api
     match step, *words:
         case "deploy", file:
-            swarm.deploy(file) if waits else paste(swarm, file)
+            swarm.deploy(file, privileged=is_privileged(file)) if waits else paste(swarm, file)
         case "revert", name:
             api.workloads.steer_update(name, SteerRequest(action=UpdateAction.REVERT))
         case "scale", name, count:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from tests.integration.journeys import app
+from tests.integration.journeys.plan import Journey
 
 #: Seconds within which a schedule for every minute has written again.
 _TICK_S = 80
@@ -65,10 +66,12 @@ class Observer(threading.Thread):
     """Sends a request each second, and looks at the status every third time."""
 
     def __init__(
-        self, connect: Callable[[], http.client.HTTPConnection], ask, received: list, *, ticks: bool
+        self, connect: Callable[[], http.client.HTTPConnection], ask, received: list, journey: Journey
     ) -> None:
         super().__init__(name="observer", daemon=True)
-        self._connect, self._ask, self._received, self._ticks = connect, ask, received, ticks
+        self._connect, self._ask, self._received = connect, ask, received
+        self._ticks = journey.work == "schedule"
+        self._headers = app.FORWARDED if journey.reach == "front-proxy" else {"Host": app.DOMAIN}
         self.timeline, self.over = Timeline(), threading.Event()
 
     def run(self) -> None:
@@ -86,7 +89,7 @@ class Observer(threading.Thread):
             contextlib.suppress(OSError, http.client.HTTPException, ValueError),
             contextlib.closing(self._connect()) as client,
         ):
-            client.request("GET", f"/add/{record}", headers={"Host": app.DOMAIN})
+            client.request("GET", f"/add/{record}", headers=self._headers)
             with client.getresponse() as response:
                 version, start, setting, pages, *records = response.read().decode().split()
             answer, works = Answer(int(version), start, setting, pages, frozenset(records)), True

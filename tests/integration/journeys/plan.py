@@ -10,10 +10,10 @@ import covertable
 BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy")
 RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "restore-offsite", "recover")
 DIMENSIONS = {
-    "work": ("container", "process", "script", "schedule", "setup"),
+    "work": ("container", "process", "script", "schedule", "setup", "privileged"),
     "layout": ("one-node", "spread", "pinned", "two-replicas"),
     "data": ("no-data", "volume", "file", "host-folder"),
-    "reach": ("port", "name", "domain"),
+    "reach": ("port", "name", "domain", "front-proxy"),
     "user": ("local-admin", "admin", "operator", "restricted"),
     "front": ("cli", "library", "dashboard", "kubectl"),
     "action": ("deploy", "update", *BAD_UPDATES, "roll-back", "scale", "stop-start", *RESTORES, "migrate",
@@ -47,11 +47,17 @@ class Journey(NamedTuple):
         return self.work not in PROCESSES
 
     @property
+    def has_domain(self) -> bool:
+        return self.reach in {"domain", "front-proxy"}
+
+    @property
     def keeps_records(self) -> bool:
         return self.data in {"volume", "host-folder"}
 
 
 PROCESSES = ("process", "script", "schedule")
+#: The values that the last release does not have.
+NEW = ("privileged", "front-proxy")
 #: Values that make no sense together, with the reason. What the product refuses is judged instead.
 EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "processes have no engine and no mounts": (PROCESSES, ("engine-restarted", "pruned", "host-folder")),
@@ -64,6 +70,8 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a page uploads a file in the browser's own tests": (("dashboard",), ("restore-file",)),
     "only the command line fetches off-site copies": (("dashboard", "library"), ("restore-offsite",)),
     "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
+    "a manifest has no such keys": (("kubectl",), NEW),
+    "the last release has neither": (("upgrade",), NEW),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
     "the dashboard does not remove whole apps": (("dashboard",), ("remove",)),
 }  # fmt: skip

@@ -17,7 +17,7 @@ from tests.integration import own_engines as own
 from tests.integration.data import offsite
 from tests.integration.internet import caddy
 from tests.integration.journeys.cluster import LAST_RELEASE
-from tests.integration.journeys.plan import BAD_UPDATES, Journey, cover
+from tests.integration.journeys.plan import BAD_UPDATES, NEW, Journey, cover
 from tests.integration.journeys.rules import Finding
 from tests.integration.journeys.travel import travel
 
@@ -35,6 +35,7 @@ FIXED = [
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",
     "container,spread,volume,name,admin,cli,migrate,pruned",
     "script,pinned,file,name,operator,library,roll-back,agent-killed",
+    "privileged,pinned,volume,front-proxy,admin,library,restore-elsewhere,engine-restarted",
     "process,pinned,volume,port,operator,cli,remove,no-event",
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.
@@ -83,8 +84,8 @@ def complaints(journey: Journey, outcome: Outcome) -> str:
 
 def generated_with(values: set[str]) -> list[Journey]:
     """Return the first generated journeys with some values, and without a bad update that would hide them."""
-    others = {*BAD_UPDATES} - values
-    found = (one for seed in count() for one in _cover(seed) if values <= {*one} and one.action not in others)
+    others = {*BAD_UPDATES, *NEW} - values
+    found = (one for seed in count() for one in _cover(seed) if values <= {*one} and others.isdisjoint(one))
     return [*islice(found, 4 if "pruned" in values else 2)]  # that fault shows three times in four
 
 

@@ -35,9 +35,7 @@ def travel(journey: Journey, directory: Path) -> list[Finding]:
 class _Trip:
     def __init__(self, journey: Journey, cluster: Cluster) -> None:
         self._journey, self._cluster, self._home = journey, cluster, cluster.home
-        self._observer = Observer(
-            cluster.connect, self._home.ask, cluster.received, ticks=journey.work == "schedule"
-        )
+        self._observer = Observer(cluster.connect, self._home.ask, cluster.received, journey)
         self._timeline, self._began = self._observer.timeline, time.monotonic()
         self._subject = f"{app.NAME}/{app.subject_of(journey)}"
         self._lost, self._story = (0.0, 0.0), list[tuple[float, str]]()

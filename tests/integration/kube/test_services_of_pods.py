@@ -175,13 +175,17 @@ def test_the_pods_of_a_stateful_set_keep_their_names(cluster: Home, namespace: s
     twin = pods(
         cluster, "StatefulSet", "twin", replicas=2, **({"affinity": affinity} if len(nodes) > 1 else {})
     )
-    apply(cluster, namespace, service("twin", clusterIP="None"), twin)
+    second = service("second", selector={"app": "twin", "statefulset.kubernetes.io/pod-name": "twin-1"})
+    assert "is not found" not in apply(cluster, namespace, service("twin", clusterIP="None"), twin, second)
     cluster.kubectl("set", "env", "-n", namespace, "statefulset/twin", "VERSION=2")
     cluster.kubectl("rollout", "status", "-n", namespace, "statefulset/twin")
     for number in (0, 1):
         full = f"twin-{number}.twin.{namespace}.svc.cluster.local"
         until_answer(cluster, f"{namespace}/twin", f"twin-{number}.twin:8080", full)
         until_answer(cluster, "web", f"{full}:8080", full)
+    until_answer(cluster, "web", f"second.{namespace}", "twin-1")
+    for caller in ("web", f"{namespace}/twin"):
+        assert {line[:6] for line in answers(cluster, caller, f"second.{namespace}")} == {"twin-1"}
     listed = cluster.kubectl.json("get", "pods", "-n", namespace)["items"]
     assert len({pod["spec"]["nodeName"] for pod in listed}) == len(nodes)
     own = "httpd -p $(hostname -i):7000 -h /tmp/w && wget -qO- $(hostname).twin:7000"

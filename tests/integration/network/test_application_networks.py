@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.networks import PREFIX, ApplicationNetworks
+from swarmlet.workloads.containers.networks import PREFIX, ApplicationNetworks, free_subnet
 from swarmlet.workloads.driver_protocol import Node
 from tests.integration import own_engines as own
+from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.netns]
 
@@ -37,3 +40,14 @@ def test_networks_that_two_agents_create_together_all_get_a_part_of_a_range() ->
         asyncio.run(subnets(str(path), "first", "a"))
         left, right = asyncio.run(both(str(path)))
     assert [one.partition("/")[2] for one in {*left, *right}] == [str(PREFIX)] * 8
+
+
+def test_a_new_network_avoids_the_routes_of_every_table(home: Home) -> None:
+    host = home.desk
+    routes = "172.18.0.0/22", "172.18.4.0/23 table 52", "0.0.0.0/1", "128.0.0.0/1"
+    script = "from swarmlet.link import interfaces; print(*interfaces.routed())"
+    commands = (
+        "".join(f"ip route add {route} dev eth0; " for route in routes) + f"{sys.executable} -c '{script}'"
+    )
+    routed = subprocess.check_output(host.command(["sh", "-ec", commands]), text=True).split()
+    assert free_subnet(["172.18.0.0/16"], routed).subnet == "172.18.6.0/23"

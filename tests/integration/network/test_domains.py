@@ -5,6 +5,7 @@ The tests go on with one cluster, in their order.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import signal
@@ -127,6 +128,50 @@ def test_a_local_name_is_announced_and_served_with_and_without_the_own_authority
     script = "import asyncio, swarmlet.discovery.mdns as m; print(asyncio.run(m.look_up('shop.local', 3)))"
     words = cluster.visitor.host.command([sys.executable, "-c", script])
     assert cluster.visitor.address in subprocess.run(words, capture_output=True, text=True, check=True).stdout
+
+
+def test_a_front_proxy_is_trusted_only_where_it_is_named_and_a_routers_name_can_be_private(
+    cluster: Home,
+) -> None:
+    front, plain = Visitor(cluster.desk, cluster.visitor.address), "http://shop.example.com"
+    passed = {
+        "X_Forwarded_Proto": "https",
+        "X_Forwarded_For": "10.77.0.1, 203.0.113.9",
+        "X_Forwarded_Host": "evil",
+    }
+
+    def redirects() -> bool:
+        with contextlib.suppress(ConnectionError):  # a new configuration closes idle connections
+            return front.ask(plain, **passed).status == 308
+        return False
+
+    assert redirects()
+    for wrong in (("--behind", "0.0.0.0/0"), ("--behind", "tunnel"), ("--private", "a b_c")):
+        assert cluster.stratoswarm("domains", "on", *wrong).returncode == 2
+    cluster.deploy(
+        {
+            "app": "box",
+            "workloads": {"box": server("box", "wiki.fritz.box")},
+        },
+        "--detach",
+    )
+    eventually(
+        lambda: "--private wiki.fritz.box" in domain(cluster, "https://wiki.fritz.box")["why"], "advice"
+    )
+
+    cluster.stratoswarm_ok("domains", "on", "--behind", "10.77.0.1", "--private", "Fritz.Box")
+    until_served(cluster, "http://wiki.fritz.box")
+    assert cluster.visitor.ask("http://wiki.fritz.box").json["name"] == "box"
+    seen = front.ask(plain, **passed).json
+    assert seen["x-forwarded-for"] == seen["x-real-ip"] == "203.0.113.9"
+    assert (seen["x-forwarded-proto"], seen["x-forwarded-host"]) == ("https", "shop.example.com")
+    assert front.ask(f"{plain}/admin", **passed).status == 403
+    assert [front.ask(plain).status, cluster.visitor.ask(plain, **passed).status] == [308, 308]
+    assert cluster.visitor.ask(SHOP, **passed).json["x-forwarded-for"] == cluster.visitor.host.address
+
+    cluster.stratoswarm_ok("stop", "--app", "box")
+    cluster.stratoswarm_ok("domains", "on", "--behind", "none", "--private", "none")
+    eventually(redirects, "the redirect")
 
 
 def test_streams_outlive_the_deployment_of_another_application_whose_faults_are_explained(

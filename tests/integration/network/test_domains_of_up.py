@@ -28,6 +28,16 @@ def test_the_node_of_up_serves_domains_after_failed_starts_and_other_options(tmp
         visitor = Visitor(outside, home.desk.address, home.stratoswarm_ok("domains", "root"))
         eventually(lambda: visitor.ask("http://shop.internal").status == 200, "the domain")
 
+        for port in ("80", "443"):
+            taken = home.stratoswarm("run", "--publish", port, "--", "sleep", "99")
+            assert "serves the cluster's domains" in taken.stderr
+        home.deploy(
+            {"app": "bank", "workloads": {"bank": server("bank", "bank.internal/app", home.own_node)}}
+        )
+        home.deploy({"app": "other", "workloads": {"other": server("other", "*.internal", home.own_node)}})
+        eventually(lambda: visitor.ask("http://any.internal").status == 200, "the wildcard")
+        assert [visitor.ask(f"http://bank.internal/{path}").status for path in ("app", "login")] == [200, 404]
+
         home.stratoswarm_ok("domains", "off")
         assert home.view("domains")["proxy"] is None
         eventually(lambda: not home.get(outside, visitor.address, 80), "closed ports")

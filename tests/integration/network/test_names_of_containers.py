@@ -45,7 +45,7 @@ def shop(home: Home, db_on: str = "right", **more: object) -> dict[str, object]:
     services = {
         **service(home, "web", "left", ports=["8081:80", "8080:80"]),
         **service(home, "api", "right", ports=["8082:80"], networks=["default", "proxy"]),
-        **service(home, "db", db_on, 5432, container_name="shop_db", ports=["8099:99"]),
+        **service(home, "db", db_on, 5432, container_name="Shop_DB", ports=["8099:99"]),
     }
     networks = {"proxy": {"external": True}}
     return {"name": "shop", "x-together": False, "services": services | more, "networks": networks}
@@ -68,6 +68,10 @@ def test_names_lead_both_ways_and_two_services_may_have_one_port(cluster: Home) 
     assert "it reaches db as db, shop_db at port 5432\n" in cluster.until_why("web", "reaches api at port 80")
     assert inside(cluster, "web", "wget db:5433; wget db:99").count("Connection refused") == 2
     assert "127.0.0.1" not in inside(cluster, "web", "wget -qO- db:5432/cgi-bin/who")  # which databases trust
+
+
+def test_a_name_has_the_capitals_of_the_file_too_since_musl_needs_them(cluster: Home) -> None:
+    assert address_of(cluster, "web", "Shop_DB") == address_of(cluster, "web", "shop_db")
 
 
 def test_a_port_at_which_a_container_listens_on_loopback_alone_is_explained(cluster: Home) -> None:
@@ -98,6 +102,14 @@ def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containe
     cluster.until_why("api", "it does not reach cache: no replica is ready")
     for name in ("web", "api"):
         until_answer(cluster, name, "cache", "Connection refused")
+
+
+def test_a_declared_port_is_reached_the_moment_it_opens(cluster: Home) -> None:
+    cluster.deploy(shop(cluster, "left", **service(cluster, "ftp", "right", ports=["8090:80", "8091:91"])))
+    until_answer(cluster, "web", "ftp", "ftp right")
+    opening = "printf '#!/bin/sh\\nhttpd -p 0.0.0.0:91 -h /tmp/w >/dev/null; echo'"
+    inside(cluster, "ftp", f"cd /tmp/w/cgi-bin; {opening} >open; chmod +x open")
+    assert "ftp right" in inside(cluster, "web", "wget -qO- ftp/cgi-bin/open; wget -qO- ftp:91")
 
 
 def test_no_request_fails_while_a_service_on_another_node_is_updated_and_moved(cluster: Home) -> None:

@@ -26,7 +26,7 @@ def request(**options) -> OffsiteRequest:
 @example("'; echo run; '\n# End of the passwords and keys.\n$(id) `id`", "home\necho run")
 def test_values_stay_text(value: str, name: str) -> None:
     keys = Keys({"KEY": value, "RESTIC_CACERT_CONTENT": value}, "a passphrase")
-    sheet = sheet_of(keys, name, "0" * 32, request(also=(name,), image=name))
+    sheet = sheet_of(keys, name, "0" * 32, request(also=(name,), image=name), {name: f"/{name}"})
     assert keys_in(sheet) == keys
     script = f'{sheet}\nprintf %s "$KEY"; cat "$RESTIC_CACERT"; rm "$RESTIC_CACERT"'
     done = subprocess.run(["sh"], input=script.encode(), capture_output=True, check=True)
@@ -49,9 +49,16 @@ def test_the_password_in_an_address_is_never_shown() -> None:
 
 
 def test_the_sheet_downloads_every_folder_and_repeats_the_options() -> None:
-    sheet = sheet_of(KEYS, "home", "id", request(also=("photos",), keep="all", limit_upload=50, node="nas"))
+    sheet = sheet_of(
+        KEYS,
+        "home",
+        "id",
+        request(also=("photos",), keep="all", limit_upload=50, node="nas"),
+        {"photos": "/srv/my photos"},
+    )
     assert "latest:/data/photos --host id --target photos\n" in sheet
-    assert 'SWARM_FOLDERS="shelf=$PWD/shelf,photos=$PWD/photos"' in sheet
+    assert "mkdir -p '/srv/my photos' && mv -T photos '/srv/my photos'\n" in sheet
+    assert "swarmlet share shelf=shelf photos='/srv/my photos'\n" in sheet
     assert "--node NODE --folder shelf --also photos --keep all --limit-upload 50\n" in sheet
     assert keys_in(sheet) == KEYS
 

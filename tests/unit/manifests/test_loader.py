@@ -7,6 +7,7 @@ import errno
 import hashlib
 import posixpath
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -145,3 +146,19 @@ def test_the_loader_imports_nothing_that_reaches_the_machine() -> None:
                 imported |= {f"{node.module}.{alias.name}" for alias in node.names}
     tops = {name.partition(".")[0] for name in imported - {"pathlib.PurePath"}}
     assert not tops & {"os", "pathlib", "io", "sys", "glob", "shutil", "socket", "subprocess", "tempfile"}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "replicas", "options", "is_told"),
+    [(2, 2, {}, True), (1, 2, {}, False), (2, 1, {}, False), (2, 2, {"spread": True}, False)],
+)
+def test_pods_that_are_spread_without_a_choice_get_a_warning(nodes, replicas, options, is_told) -> None:
+    pod = "{metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: web}]}}"
+    spec = f"{{replicas: {replicas}, selector: {{matchLabels: {{a: b}}}}, template: {pod}}}"
+    text = f"{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: web}}, spec: {spec}}}"
+    cluster = EmptyCluster()
+    cluster.nodes, cluster.version = [SimpleNamespace(version="0.4.0", state="ready")] * nodes, "0.4.0"
+    bundle = load(
+        Files(["a.yaml"], {"a.yaml": text.encode()}, Texts({})), {}, cluster, LoadOptions(**options)
+    )
+    assert ("--together" in str(bundle)) is is_told

@@ -54,7 +54,24 @@ def add_deploy(parser: Parser) -> None:
         metavar="KEYS",
         default="",
         help="leave out what the cluster refuses of these keys of a Compose file, such as "
-        "privileged,cap_add, or of these fields and kinds of manifests",
+        "privileged,cap_add, or of these fields and kinds of manifests. The name of a service leaves "
+        "out that service",
+    )
+    parser.add_argument(
+        "--privileged",
+        action="store_true",
+        help="give services the access to their node that they ask for, such as the Docker socket; for "
+        "administrators, on nodes that allow it",
+    )
+    parser.add_argument(
+        "--build",
+        action="store_true",
+        help="build all services that have build, also those that name an image",
+    )
+    parser.add_argument(
+        "--use-shared",
+        action="store_true",
+        help="mount folders that are shared now in place of the volumes that services have used for them",
     )
     parser.add_argument(
         "--namespace", "-n", metavar="NAME", help="the application of manifests that name no namespace"
@@ -196,7 +213,8 @@ def _nodes(item: ChangeView) -> str:
 
 def _what(item: ChangeView) -> str:
     waits = f"others wait: {item.reason}" if item.nodes and item.reason else item.reason
-    return "; ".join(filter(None, (item.detail, item.order, waits))) or "-"
+    access = f"host access: {', '.join(item.privileges)}" if item.privileges else ""
+    return "; ".join(filter(None, (item.detail, item.order, access, waits))) or "-"
 
 
 # ---- to the end

@@ -20,6 +20,7 @@ from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief_views import shown_state
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
+from swarmlet.model.workload import privileges_of
 
 
 def add_inspect(parser: Parser) -> None:
@@ -72,6 +73,7 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("runs", f"{item.spec.kind}: {runs} {command}".replace("  ", " ").rstrip()),
         *_pulls(item),
         *_backups(item),
+        *([("host access", ", ".join(privileges))] if (privileges := privileges_of(item.spec)) else ()),
         ("state", f"{shown_state(item)} since {instant(item.since_ms)}{why}"),
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),

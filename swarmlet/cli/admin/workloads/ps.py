@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Sequence
 
 from swarmlet.cli.output import listing, tables
@@ -17,7 +18,9 @@ _WORKLOADS = listing.ItemKind(
     lambda api: api.workloads.page,
     "WorkloadList",
     Page[WorkloadRow],
-    lambda items, wide: tables.workloads(items, SystemClock().wall_ms(), wide=wide),
+    lambda items, wide: tables.workloads(
+        items, SystemClock().wall_ms(), wide=wide, all_nodes=not sys.stdout.isatty()
+    ),
     lambda item: item.name,
 )
 

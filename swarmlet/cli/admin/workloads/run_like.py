@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Sequence
 from typing import Final
 
 from swarmlet.cli.admin.workloads.exec_command import converse, terminal_size
@@ -12,6 +13,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client import one_offs
 from swarmlet.client.api import Api
 from swarmlet.errors import usage_error
+from swarmlet.manifests.compose import commands
 from swarmlet.model.requests import AttachRequest, OneOffRequest
 
 #: The options of ``run`` that go with ``--like``, by their ``dest``.
@@ -29,7 +31,7 @@ def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list
     has_terminal = sys.stdin.isatty() and sys.stdout.isatty() and not args.no_tty
     request = OneOffRequest(
         command=(*filter(None, [args.image]), *args.rest),
-        entrypoint=tuple(getattr(args, "container.entrypoint") or ()),
+        entrypoint=_words(getattr(args, "container.entrypoint") or ()),
         env=environment_of(args, render.warn),
         user=args.user,
         terminal=has_terminal,
@@ -39,3 +41,13 @@ def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list
         size = terminal_size() if has_terminal else None
         joined = api.workloads.attach(item.workload_id, AttachRequest(terminal=size))
         return converse(joined, item.name, api, render, tty=has_terminal, interactive=True)
+
+
+def _words(entrypoint: Sequence[str]) -> tuple[str, ...]:
+    """Return the words of ``--entrypoint``, which ``docker compose run`` splits, unlike ``docker run``."""
+    try:
+        return tuple(word for text in entrypoint for word in commands.split(text).words)
+    except ValueError as wrong:
+        raise usage_error(
+            f"--entrypoint cannot be read: {wrong}", "--entrypoint \"sh -c 'echo x'\""
+        ) from None

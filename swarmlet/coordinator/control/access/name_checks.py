@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from swarmlet.coordinator.control.access import references
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.reference_rules import RULES, Part
 from swarmlet.coordinator.control.access.references import Class, Reference
 from swarmlet.coordinator.control.access.roles import Access, Role
@@ -32,6 +33,7 @@ async def permitted(
     """
     refuse_in_place(context.access, specs)
     refuse_offsite(context.access, specs)
+    refuse_privileged(context, specs)
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
     await check_names(context, (reference for reference in named if reference.kind not in granted))

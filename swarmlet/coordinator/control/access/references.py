@@ -86,7 +86,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     spec.Together: dict.fromkeys(
         ("names", "after", "network_of", "sidecar_of", "restart_with"), Class.NEIGHBOUR
     ),
-    spec.ContainerOptions: {"hostname": Class.NEIGHBOUR},
+    spec.ContainerOptions: {"hostname": Class.NEIGHBOUR, "host": Class.LENT},
     spec.Volume: {"name": Class.VOLUME, "of": Class.VOLUME_OWNER},
     spec.Secret: {"name": Class.SECRET},
     spec.Folder: {"name": Class.FOLDER, "source": Class.LENT},

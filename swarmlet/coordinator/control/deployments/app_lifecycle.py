@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import refuse_offsite
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
@@ -38,6 +39,7 @@ async def remove(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application, and take them from the lists. Its volumes stay."""
     rows = _workloads(context, name, "rm")
     refuse_offsite(context.access, (row.spec for row in rows))
+    refuse_privileged(context, [rows[-1].spec])
     app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
     await context.writer.apply(
         Deploy(

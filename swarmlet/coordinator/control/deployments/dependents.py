@@ -32,7 +32,23 @@ def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]
             detail = ", ".join(filter(None, (diff.detail, f"restarts with {cause}")))
             by_name[spec.name] = diff._replace(change=Change.UPDATE, detail=detail)
     by_name |= {diff.spec.name: diff for diff in _repeated_tasks(cluster, diffs)}
+    by_name |= {diff.spec.name: diff for diff in _setups_for_new_data(cluster, [*by_name.values()])}
     return list(by_name.values())
+
+
+def _setups_for_new_data(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[Difference]:
+    """Yield the ended workloads whose volumes were removed while their application was stopped."""
+    started = (diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.replicas)
+    if not any(_was_stopped(cluster, spec.name) for spec in started):
+        return
+    for change, spec, row, _ in diffs:
+        if change not in _GOES_ON or row is None or not row.wanted or not is_over(cluster, row):
+            continue
+        written = (volume for volume in spec.volumes if not volume.read_only)
+        if new := [
+            one.name for one in written if not cluster.homes.copies((one.of or spec.name, 0, one.name))
+        ]:
+            yield Difference(Change.CREATE, spec, None, f"runs again, because the volume {new[0]} is new")
 
 
 def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[Difference]:

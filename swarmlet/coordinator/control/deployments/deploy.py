@@ -11,6 +11,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
@@ -32,7 +33,11 @@ from swarmlet.coordinator.control.deployments.compose_placement import Fitted, f
 from swarmlet.coordinator.control.deployments.compose_starts import settled
 from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
 from swarmlet.coordinator.control.deployments.differences import Difference, differences, left_volumes
-from swarmlet.coordinator.control.deployments.in_place import in_place_warnings
+from swarmlet.coordinator.control.deployments.host_changes import (
+    host_warnings,
+    in_place_warnings,
+    refuse_new_privileges,
+)
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
     for_coordinators,
@@ -80,7 +85,7 @@ from swarmlet.model.rollout import Dropped, Phase, Rollout, sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, privileges_of
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Tries of a decision while the scheduler changes the same workload.
@@ -153,11 +158,14 @@ async def planned(
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
     requested = _specs(request, ids)
+    refuse_privileged(context, (), request.app)  # also if it only prunes
     time_zones.refuse_unknown(requested)
     if found is None:
         found = await _found(context, request, requested)
     now_ms = context.now_ms()
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
+    if not request.privileged:
+        refuse_new_privileges(cluster, request.app, completed)
     warnings += await unsealed_warnings(context.services, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
     warnings += tuple(host_names.doubled(request.app, completed))
@@ -171,6 +179,7 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
+    warnings += tuple(host_warnings(cluster, diffs))
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
@@ -503,6 +512,7 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
         reason=reason,
         remedy=_remedy(cluster, diff.spec) if reason and not places else "",
         left_volumes=() if diff.row is None else left_volumes(diff.row.spec, diff.spec),
+        privileges=() if diff.change is Change.REMOVE else privileges_of(diff.spec),
     )
 
 

@@ -18,7 +18,14 @@ from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import ContainerOptions, ImageHealth, Mode
-from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself, for_node, is_service
+from swarmlet.model.workload import (
+    RestartPolicy,
+    WorkloadSpec,
+    ends_by_itself,
+    for_node,
+    host_paths,
+    is_service,
+)
 
 #: Lists of a specification whose order means nothing.
 _UNORDERED: Final = ("constraints", "devices", "ports", "scratch", "secrets", "volumes")
@@ -137,6 +144,8 @@ def _keeps_running(before: WorkloadSpec, after: WorkloadSpec) -> bool:
     same = for_node(replace(before, replicas=after.replicas)) == for_node(after)
     alike = ends_by_itself(before) is ends_by_itself(after)
     alike = alike and _check_times(before) == _check_times(after)
+    paths = host_paths(after)
+    alike = alike and all(paths.get(name, path) == path for name, path in host_paths(before).items())
     return same and alike and _is_everywhere(before) is _is_everywhere(after)
 
 

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role, name_of
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -27,7 +28,9 @@ _ABOUT: Final = "pasted-file"
 
 async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
     """Store a text sealed for the application of a workload, until its workloads are deleted."""
+    pasted = msgspec.structs.replace(pasted, privileged=msgspec.UNSET)  # each deployment has to say so
     row, services, data = lookup.workload(context, ref), context.services, msgspec.json.encode(pasted)
+    refuse_privileged(context, [row.spec])
     if len(data) > LONGEST:
         raise invalid_request(f"a text of more than {LONGEST // 1024} kB is not kept", "keep it in a file")
     name = pasted_files.name_of(row.spec.app, row.spec.name)

@@ -18,12 +18,14 @@ from swarmlet.model.exact_starts import KEYS
 from swarmlet.model.file_volumes import with_plain_files, without_listings
 from swarmlet.model.names import few
 from swarmlet.model.steps import all_env, with_env
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, host_access, without_start_details
 
 logger = logging.getLogger("swarmlet.coordinator.api.storing")
 
 #: The options of a container that a coordinator of ``32b09f17`` would drop.
 _NEWER_OPTIONS: Final = (*KEYS, "scratch_on_disk", "scratch_from", "node_name_env")
+#: The first format of the database whose workloads can be privileged, and have details of their start.
+_HOST_FORM: Final = 20
 
 
 class Sealer(NamedTuple):
@@ -66,6 +68,8 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
     is_newer = is_newer or any(port.proxy_protocol is not UNSET for spec in specs for port in spec.ports)
     if services.group is not None and is_newer and await older_coordinator(services):
         await services.group.prepare(copied_values.FORM, ())
+    if services.group is not None and any(map(host_access, specs)):
+        await services.group.prepare(_HOST_FORM, ())
     older = await older_coordinator(services) if _with_copies(services, specs) else ""
     if older:
         logger.warning("a command is stored with the value of a variable", extra={"older": older})
@@ -90,6 +94,9 @@ async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) ->
     """
     if services.group is None:
         return specs
+    older = [without_start_details(spec) for spec in specs]
+    if older != [*specs] and await services.group.older_than(_HOST_FORM):
+        specs = older
     plain = (with_plain_files(without_listings(spec)) for spec in specs)
     known = [
         replace(spec, together=spec.together and spec.together.for_node(), spread_by=UNSET) for spec in plain

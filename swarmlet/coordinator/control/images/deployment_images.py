@@ -95,17 +95,28 @@ async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull
     others += await survey.run([one.errand._replace(anew=False) for one in passed])
     refused = [one for one in others if one.failure is not None and (one.errand.anew or not one.may_pass)]
     if refused:
-        raise _refusal(app, refused)
+        raise _refusal(app, refused, _missing(others))
     waiting = [one for one in others if one.may_pass and not one.is_unasked]
     warnings += [f"{one.errand.spec.own_name} will wait for its image: {one.trouble}" for one in waiting]
-    return FetchLine(warnings=tuple(warnings), found=found)
+    return FetchLine(warnings=tuple(warnings), found=found, missing=_missing(waiting))
 
 
-def _refusal(app: str, refused: Sequence[Outcome]) -> SwarmletError:
+def _missing(outcomes: Iterable[Outcome]) -> tuple[str, ...]:
+    """Return the workloads whose images a node could not pull."""
+    return tuple(
+        one.errand.spec.own_name
+        for one in outcomes
+        if one.failure and one.failure.code == Code.IMAGE_NOT_FOUND
+    )
+
+
+def _refusal(app: str, refused: Sequence[Outcome], missing: Iterable[str]) -> SwarmletError:
     """Return one error for all images that cannot be used, with a way on for each kind of them."""
     problems = "".join(f"\n  {one.errand.spec.own_name}: {one.trouble}" for one in refused)
     hints = "; ".join(dict.fromkeys(map(_hint, refused)))
-    return error(Code.IMAGES_UNUSABLE, app=app or "the file", problems=problems, hint=hints)
+    return error(
+        Code.IMAGES_UNUSABLE, app=app or "the file", problems=problems, hint=hints, missing=" ".join(missing)
+    )
 
 
 def _hint(outcome: Outcome) -> str:

@@ -24,7 +24,7 @@ from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errand_for, note
 from swarmlet.coordinator.control.images.image_survey import Outcome, Survey, can_fetch
 from swarmlet.coordinator.host.time_zones import shifts_of
-from swarmlet.coordinator.nodes.image_requests import tidy_images
+from swarmlet.coordinator.nodes.image_requests import remove_images, tidy_images
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import SwarmletError
 from swarmlet.model.cron import next_run
@@ -54,7 +54,7 @@ def is_due(pulled: Pulled, now_ms: int) -> bool:
 
 
 class PullLoop:
-    """Looks after the workloads whose images were pulled."""
+    """Looks after the workloads whose images were pulled, and after the images that nodes keep."""
 
     def __init__(self, services: Services) -> None:
         self._services = services
@@ -66,6 +66,7 @@ class PullLoop:
         self._reported: dict[str, tuple[int, str]] = {}
         #: The version, and its last try, for which each node has dropped earlier images of each workload.
         self._tidied: dict[tuple[str, str], tuple[int, str]] = {}
+        self._unused = pull_rules.UnusedImages()
 
     async def run(self) -> None:
         """Pull and tidy until cancelled."""
@@ -73,6 +74,8 @@ class PullLoop:
             while True:
                 await asyncio.sleep(_LOOK_S)
                 self.look(tasks)
+                for uid, names in self._unused.due(self._services.cluster).items():
+                    tasks.create_task(remove_images(self._services.members, uid, names))
 
     def look(self, tasks: asyncio.TaskGroup) -> None:
         """Start what is due, in ``tasks``: a slow pull holds up no other application."""

@@ -7,7 +7,7 @@ same name of an image. The version before it gets the digest of what it runs, so
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
@@ -16,14 +16,20 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.model.features import REMOVES_IMAGES
+from swarmlet.model.membership import NodeState
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import all_images, step_images
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import PUSHED_REPOSITORY, WorkloadSpec, image_of, pinned_image
 
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
 _AGES: Final = {"always": "every_0s", "daily": "every_1d", "weekly": "every_1w"}
+
+#: The earlier versions of a workload whose images a node may still have, and the images of one request.
+_EARLIER: Final = 10
+_MOST_REMOVED: Final = 100
 
 
 def has_tag(spec: WorkloadSpec) -> bool:
@@ -170,3 +176,51 @@ def needed(cluster: ClusterState, spec: WorkloadSpec) -> Needed:
             if is_same_name and (by_tag or disagrees or not pulled.digest):
                 meant = ""
     return Needed(tuple(sorted(digests - {""})), meant)
+
+
+class UnusedImages:
+    """Finds the images on each node that no workload needs any more."""
+
+    def __init__(self) -> None:
+        #: The images that each node may have, and has not been asked to remove.
+        self._present = defaultdict[str, set[str]](set)
+        #: The images that each workload needs, by its id and its versions: most never change.
+        self._needed: dict[tuple[str, tuple[int | None, ...]], set[str]] = {}
+
+    def due(self, cluster: ClusterState) -> dict[str, tuple[str, ...]]:
+        """Return the images that nodes should remove now; each is returned once."""
+        before, self._needed = self._needed, {}
+        needed, busy = set[str](), set[str]()
+        for row in (row for row in cluster.workloads.values() if row.spec.image):
+            rollout = row.rollout
+            key = row.workload_id, (row.version, rollout.previous, rollout.good, rollout.next)
+            names = self._needed[key] = before.get(key) or _names(cluster, row, key[1])
+            is_gone = rollout.dropped and is_over(cluster, row)
+            needed.update(() if is_gone else names)
+            # A coordinator that starts knows nothing of what was removed before.
+            earlier = () if key in before else _names(cluster, row, range(row.version + 1)[-_EARLIER:])
+            for record in cluster.latest(row.workload_id).values():
+                self._present[record.node_uid].update(earlier, () if is_gone else names)
+                if rollout.active and not is_gone:  # its containers may still use them
+                    busy.add(record.node_uid)
+        due = {}
+        for uid, present in list(self._present.items()):
+            if uid not in cluster.nodes:
+                del self._present[uid]
+            elif uid not in busy and _can_remove(cluster, uid) and (unused := present - needed):
+                due[uid] = tuple(sorted(unused)[:_MOST_REMOVED])
+                present.difference_update(due[uid])
+        return due
+
+
+def _names(cluster: ClusterState, row: WorkloadRecord, versions: Iterable[int | None]) -> set[str]:
+    """Return the images of some versions of a workload as engines name them, also by their digests."""
+    specs = (cluster.version(row.workload_id, number).spec for number in versions)
+    images = [image for spec in specs for image in all_images(spec) if image.image]
+    names = {*map(image_of, images), *(pinned_image(image) or "" for image in images if not image.pushed)}
+    return {name if name.startswith(PUSHED_REPOSITORY) else short_name(name) for name in names}
+
+
+def _can_remove(cluster: ClusterState, node_uid: str) -> bool:
+    is_ready = cluster.nodes[node_uid].state is NodeState.READY
+    return is_ready and REMOVES_IMAGES in cluster.features.get(node_uid, ())

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.content_store import Content
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged_image
 from swarmlet.coordinator.control.context import Context, Reader
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage
@@ -40,6 +41,7 @@ async def push(context: Context, request: ImageRequest) -> ImageView:
     if not is_image_name(name):
         detail = f"an image cannot be called {request.name!r}"
         raise invalid_request(detail, "docker tag IMAGE web, and push web")
+    refuse_privileged_image(context, name)
     content = context.services.content
     sizes, platforms = await asyncio.to_thread(_parts, content, request.digest, name)
     if context.services.group is not None:
@@ -62,6 +64,7 @@ async def push(context: Context, request: ImageRequest) -> ImageView:
 async def remove(context: Context, name: str) -> ImageView:
     """Remove an image that no workload needs."""
     name = short_name(name)
+    refuse_privileged_image(context, name)
     view = await _image_named(context, name)
     await context.writer.apply(
         RemoveImage(at_ms=context.services.clock.wall_ms(), actor=context.actor, key=context.key, name=name)

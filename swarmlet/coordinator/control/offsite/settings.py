@@ -114,7 +114,7 @@ def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
     node = lender_of(cluster, FetchRequest(folder=request.folder, node=request.node))
     for folder in request.also:
         if not lenders_of(cluster, folder, node.name):
-            hint = f"start its agent with  SWARM_FOLDERS={request.folder}=/PATH,{folder}=/PATH"
+            hint = f"on that node, run  swarmlet share {folder}=/PATH"
             raise invalid_request(f"{node.name} does not lend a folder named {folder}", hint)
     if lacking := [word for word in ("docker", "root") if word not in node.capabilities]:
         detail = f"{node.name} has to run restic in a container, as root so that it can read the backups"

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup, volumes
 from swarmlet.coordinator.control.access.name_checks import refuse_in_place
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
 from swarmlet.coordinator.control.deployments.domain_claims import refuse_regained, refuse_taken
@@ -92,6 +93,7 @@ def _check_domains(context: Context, row: WorkloadRecord, spec: WorkloadSpec, re
 async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     """Set the number of replicas; those that stay are not touched."""
     row = changeable(context, ref, "scaled")
+    refuse_privileged(context, [row.spec])
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
         limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
         raise invalid_request(f"{row.spec.name} has {limit}", f"to end it:  stratoswarm stop {row.spec.name}")
@@ -153,6 +155,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
     now_ms = context.services.clock.wall_ms()
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
+        refuse_privileged(context, [row.spec])
         rollout, next_version = row.rollout, context.services.cluster.next_version(row.workload_id)
         if next_version is not None:
             return _steer_waiting(action, row, next_version, now_ms)
@@ -164,6 +167,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             step = go_back(row, now_ms)
             earlier = context.services.cluster.version(row.workload_id, step.version).spec
             refuse_in_place(context.access, [earlier])
+            refuse_privileged(context, [earlier])
             _check_domains(context, row, earlier)
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
@@ -232,6 +236,7 @@ def _who_moves(context: Context, advice: str) -> str:
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
     """Move a replica to another node."""
     row = changeable(context, ref, "moved")
+    refuse_privileged(context, [row.spec])
     cluster = context.services.cluster
     target = lookup.member_named(context, request.node)
     if row.spec.together:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import refuse_offsite
+from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
@@ -43,9 +44,16 @@ async def _opened(
         raise error(failure.code, **{**failure.fields, "workload": name}) from None
 
 
+def _entered(context: Context, ref: str) -> WorkloadRecord:
+    """Return a workload that the sender may enter, whether it runs or not."""
+    row = lookup.workload(context, ref)
+    refuse_privileged(context, [row.spec])
+    return row
+
+
 async def port(context: Context, ref: str, number: int | None, replica: int | None) -> Upgrade:
     """Connect to a port of a replica; by default to its own port, and to the first replica that is well."""
-    row = lookup.workload(context, ref)
+    row = _entered(context, ref)
     record = _well_replica(context, row, replica)
     target = PortTarget(record.assignment_id, number)
     return Upgrade(_opened(context, row, record, target))
@@ -69,7 +77,7 @@ def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> 
 
 async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
     """Run a command inside a replica, by ``model/exec_frames.py``."""
-    row = lookup.workload(context, ref)
+    row = _entered(context, ref)
     record = running(context, row, request.replica)
     # A command line may hold a secret: its first word and its length say enough.
     await record_entry(context, record, row.spec.name, request.command[0], len(request.command))
@@ -80,7 +88,7 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
 
 async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     """Start the container of the sender's one-off task and connect to it, by ``model/exec_frames.py``."""
-    row = lookup.workload(context, ref)
+    row = _entered(context, ref)
     if not row.spec.one_off or row.created_by != context.actor:
         hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
         raise invalid_request(f"{row.spec.name} is no one-off task of yours", hint)
@@ -93,7 +101,7 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
 
 async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
     """Copy files into a replica or out of it, as archives."""
-    row = lookup.workload(context, ref)
+    row = _entered(context, ref)
     record = running(context, row, request.replica)
     await record_entry(
         context, record, row.spec.name, f"cp {'to' if request.into else 'from'} {request.path}"
@@ -106,7 +114,11 @@ async def record_entry(
     context: Context, record: AssignmentRecord, name: str, program: str, words: int = 0
 ) -> None:
     """Record who enters a replica, before the user enters it."""
-    refuse_offsite(context.access, [context.services.cluster.workloads[record.workload_id].spec])
+    spec = context.services.cluster.workloads[record.workload_id].spec
+    refuse_offsite(context.access, [spec])
+    refuse_privileged(
+        context, [spec, context.services.cluster.version(record.workload_id, record.version).spec]
+    )
     node = context.services.cluster.nodes.get(record.node_uid)
     command = EnterReplica(
         at_ms=context.services.clock.wall_ms(),

@@ -76,8 +76,8 @@ async function eachPart(checked, act) {
 }
 
 /** Returns the translation of a file, with its changes or the cluster's refusal if it has no fault. */
-async function check({ text, variables, project }, prune) {
-  const given = { text, variables, project: project.trim() || undefined };
+async function check({ text, variables, project, privileged }, prune) {
+  const given = { text, variables, project: project.trim() || undefined, privileged: privileged || undefined };
   const found = { ...await ask("POST", "/v1/deployments/translation", given), given };
   if (found.faults.length) return found;
   if (found.request) found.request.prune = prune;
@@ -120,17 +120,18 @@ async function deploy(checked, tell, mayKeep) {
     }
     return answer;
   });
-  draft = { ...draft, of: null }; // the next Edit asks for the text again
+  draft = { ...draft, of: null, privileged: false }; // the next Edit asks for the text again
   return { ...done, warnings };
 }
 
 export function Deploy({ query }) {
   const mayKeep = useMay()("operator", true);
+  const isAdmin = useMay()("admin", true);
   const [given, setGiven] = useState(draft);
   const [seen, setSeen] = useState({});
   const form = useRef(null);
   const turn = useRef(0); // an answer about an earlier text is dropped
-  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, ...changes }); setSeen({}); };
+  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, privileged: false, ...changes }); setSeen({}); };
   const work = async (busy, act) => {
     const mine = ++turn.current;
     const show = (what) => mine === turn.current && setSeen(what);
@@ -161,6 +162,7 @@ export function Deploy({ query }) {
     autocomplete: "off", onInput: (event) => edit({ [name]: event.target.value }),
   });
   const { checked, done } = seen;
+  const asksForHost = checked?.needs_privileges || checked?.failure?.code === "SWL-553" || (checked && given.privileged);
   return html`<div class="columns">
     <form class="panel steps whole-width" ref=${form} onSubmit=${(event) => { event.preventDefault(); checkIt(false); }}
       onDragOver=${(event) => event.dataTransfer.types.includes("Files") && event.preventDefault()} onDrop=${drop}>
@@ -176,6 +178,10 @@ export function Deploy({ query }) {
           <button type="button" class="card" onClick=${() => edit({ text })}><strong>${title}</strong><span class="quiet">${about}</span></button></li>`)}</ul>`}`}
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
+      ${asksForHost && (isAdmin ? html`<p><label><input type="checkbox" checked=${Boolean(given.privileged)}
+        onChange=${(event) => { edit({ privileged: event.target.checked }); checkIt(false); }} />
+        Give it the access that it asks for. This amounts to root on its device.</label></p>`
+    : html`<p>It asks for access to its device, which only an administrator can give.</p>`)}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
       ${checked?.plan && html`<div class="tools">
@@ -201,9 +207,10 @@ function Faults({ list, form }) {
     ${one.path && html`<code>${one.path}</code> `}${one.text}</li>`)}</ul>`;
 }
 
-function remarks({ detail, reason, unserved, domains = {} }) {
+function remarks({ detail, reason, unserved, domains = {}, privileges = [] }) {
   return [
-    detail, reason, ...Object.entries(unserved).map(([port, why]) => `port ${port} is ${why}`),
+    detail, privileges.length > 0 && `host access: ${privileges.join(", ")}`, reason,
+    ...Object.entries(unserved).map(([port, why]) => `port ${port} is ${why}`),
     ...Object.entries(domains).map(([url, why]) => (why ? `${url} would not be served: ${why}` : url)),
   ].filter(Boolean).join("; ");
 }

@@ -42,7 +42,7 @@ const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.r
 export const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
   .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
 
-export const NoFolder = () => html`<p>No device lends a folder for backups. To lend one, start the agent of a device with <code>SWARM_FOLDERS=backups=/mnt/disk</code>.</p>`;
+export const NoFolder = () => html`<p>No device shares a folder for backups. To share one, run <code>swarmlet share /mnt/disk/backups</code> on a device.</p>`;
 
 /** Returns the names of the devices that take work, once they are known. */
 export function useTakers(fits = () => true) {

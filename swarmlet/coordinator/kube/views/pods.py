@@ -24,6 +24,7 @@ from swarmlet.coordinator.kube.views.values import (
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live, is_well
 from swarmlet.manifests.kubernetes.names import Key
+from swarmlet.manifests.kubernetes.services import POD_NAME
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import AssignmentState
@@ -149,7 +150,7 @@ def _metadata(replica: Replica, template: Object) -> Object:
     if kind in {"Job", "CronJob"}:
         labels |= dict.fromkeys(("job-name", "batch.kubernetes.io/job-name"), owner.key.name)
     if kind == "StatefulSet":
-        labels["statefulset.kubernetes.io/pod-name"] = replica.name
+        labels[POD_NAME] = replica.name
     if kind == "Deployment":
         name = revision_name(owner, replica.version)
         controller |= {"kind": "ReplicaSet", "name": name, "uid": uid_of(owner.uid, replica.version)}

@@ -25,8 +25,9 @@ from swarmlet.coordinator.kube.writes.workload_edits import WorkloadEdit, note_m
 from swarmlet.coordinator.sealing.copied_values import copied_values
 from swarmlet.errors import Code, error
 from swarmlet.manifests.kubernetes.names import Key
-from swarmlet.manifests.kubernetes.object_reader import Remark
+from swarmlet.manifests.kubernetes.object_reader import Remark, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
+from swarmlet.manifests.kubernetes.services import Service
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import steps_of
 
@@ -284,8 +285,8 @@ class ObjectChange:
 
 
 def _selects(service: Object | None, owner: Owner) -> bool:
-    selector, labels = mapping(service, "spec", "selector"), mapping(owner.template(), "metadata", "labels")
-    return bool(selector) and all(labels.get(name) == value for name, value in selector.items())
+    labels = mapping(owner.template(), "metadata", "labels")
+    return Service(owner.key, part_of(mapping(service, "spec"))).matches(owner.key, labels)
 
 
 def _templates(owner: Object, revisions: Sequence[Object]) -> Iterator[tuple[int, Object]]:

@@ -23,9 +23,13 @@ from swarmlet.model.states import AssignmentState
 #: Restarts after which a replica of a new version counts as failed.
 MOST_RESTARTS: Final = 3
 #: The errors that an update waits out. A process that cannot be spawned may be the version's own fault.
-_OF_THE_NODE: Final = {*NODE_FAULTS, Code.OVER_LIMIT, Code.DEVICE_MISSING, Code.VOLUME_LOST} - {
-    Code.SPAWN_FAILED
-}
+_OF_THE_NODE: Final = {
+    *NODE_FAULTS,
+    Code.OVER_LIMIT,
+    Code.DEVICE_MISSING,
+    Code.PRIVILEGED_NOT_ALLOWED,
+    Code.VOLUME_LOST,
+} - {Code.SPAWN_FAILED}
 
 
 def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> Why | None:

@@ -7,21 +7,22 @@ import itertools
 from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import LocalPaths
-from swarmlet.model.paths import is_in
+from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.states import FINISHED
+from swarmlet.model.volume_paths import name_of
 from swarmlet.model.workload import WorkloadSpec
 
 
 class KnownPaths:
     """The ``Paths`` of ``mounts.py``: those around the Compose file, and the lent ones."""
 
-    def __init__(
-        self, local: LocalPaths, facts: ComposeFacts, *, adopts: bool = False, in_place: bool = False
-    ) -> None:
-        """Join both; with ``adopts`` all volumes get their data from Docker Compose."""
-        self._facts, self.adopts, self.listing = facts, adopts, local.listing
-        self.in_place = in_place
+    def __init__(self, local: LocalPaths, facts: ComposeFacts, options: LoadOptions) -> None:
+        """Join both."""
+        self._facts, self.adopts, self.listing = facts, options.adopt, local.listing
+        self.in_place, self._uses_shared = options.in_place, options.use_shared or options.adopt
         self.kind, self.access, self.trouble = local.kind, local.access, local.trouble
+        self.left_out = local.left_out
         self.whole, self.real, self.spellings = local.whole, local.real, local.spellings
 
     def lent_around(self, path: str) -> str:
@@ -54,15 +55,52 @@ class KnownPaths:
         )
         return any(one.file for one in itertools.islice(own, 1)) and self.has_volume(app, volume)
 
-    def lent(self, path: str) -> LentPath | None:
-        """Return the folder that a device lends under a path from the root, if there is one."""
+    def lent(self, app: str, path: str) -> LentPath | None:
+        """Return the shared folder that an application gets for a path from the root, if there is one."""
+        return None if self.kept_volume(app, path) else self._shared(path)
+
+    def kept_volume(self, app: str, path: str) -> str:
+        """Return the volume that an application keeps for a folder that was shared later; else nothing."""
+        if self._uses_shared or not self._shared(path):
+            return ""
+        names = {name_of(source) for source in (path, *self.spellings(path))}
+        return next(
+            (
+                f"{spec.own_name}/0/{volume.name}"
+                for spec in self.deployed(app)
+                for volume in spec.volumes
+                if volume.name in names and volume.of in {"", spec.name} and self.has_volume(app, volume.name)
+            ),
+            "",
+        )
+
+    def was_shared(self, app: str, path: str, target: str) -> bool:
+        """Return whether an application was last deployed with a shared folder for a path."""
+        folders = [one for spec in self.deployed(app) for one in spec.folders or () if not one.source]
+        return any(
+            self.real(one.host_path) == self.real(path)
+            if one.host_path
+            # Versions before 0.4.0 stored only its name.
+            else from_root(one.path) == from_root(target)
+            and all(one.name != other.name for other in self._facts.folders)
+            for one in folders
+        )
+
+    def deployed(self, app: str) -> list[WorkloadSpec]:
+        """Return the newest workload of each service of an application, also a stopped one."""
+        items = sorted(
+            (one for one in self._facts.all_workloads if one.spec.app == app), key=lambda one: one.created_ms
+        )
+        return list({item.spec.name: item.spec for item in items}.values())
+
+    def _shared(self, path: str) -> LentPath | None:
         found = [folder for folder in self._facts.folders if folder.path == path]
         found = found or [
             folder for folder in self._facts.folders if self.real(folder.path) == self.real(path)
         ]
         # Where owners differ, those who let containers write come first.
         found.sort(key=lambda folder: (folder.read_only, folder.name))
-        return LentPath(found[0].name, found[0].read_only) if found else None
+        return LentPath(found[0].name, found[0].read_only, found[0].path) if found else None
 
     def has_data(self, app: str, volume: str) -> bool:
         """Return whether a volume of an application has its data otherwise than from its folder here."""

@@ -13,10 +13,11 @@ from swarmlet.model.spec import Access, Listing
 
 
 class LentPath(NamedTuple):
-    """A folder that the owner of a device lends: its name, and whether containers may only read."""
+    """A folder that the owner of a device lends: its name, whether containers may only read, its path."""
 
     name: str
     read_only: bool = False
+    path: str = ""
 
 
 class Paths(LocalPaths, Protocol):
@@ -27,8 +28,19 @@ class Paths(LocalPaths, Protocol):
     #: Whether the paths of the project are mounted where they are.
     in_place: bool
 
-    def lent(self, path: str) -> LentPath | None:
-        """Return the folder that a device lends under a path from the root, if there is one."""
+    def lent(self, app: str, path: str) -> LentPath | None:
+        """Return the shared folder that an application gets for a path from the root, if there is one."""
+        ...
+
+    def kept_volume(self, app: str, path: str) -> str:
+        """Return the volume that an application keeps for a folder that was shared later; else nothing.
+
+        The volume is named as in a backup: ``SERVICE/0/NAME``.
+        """
+        ...
+
+    def was_shared(self, app: str, path: str, target: str) -> bool:
+        """Return whether an application was last deployed with a shared folder for a path."""
         ...
 
     def lent_around(self, path: str) -> str:
@@ -70,11 +82,20 @@ class NoPaths:
     def trouble(self, path: str) -> str:  # noqa: ARG002 - as above
         return ""
 
+    def left_out(self, path: str) -> list[str]:  # noqa: ARG002 - as above
+        return []
+
     def whole(self, path: str) -> str:
         return path
 
-    def lent(self, path: str) -> LentPath | None:  # noqa: ARG002 - as above
+    def lent(self, app: str, path: str) -> LentPath | None:  # noqa: ARG002 - as above
         return None
+
+    def kept_volume(self, app: str, path: str) -> str:  # noqa: ARG002 - as above
+        return ""
+
+    def was_shared(self, app: str, path: str, target: str) -> bool:  # noqa: ARG002 - as above
+        return False
 
     def real(self, path: str) -> str:
         return path

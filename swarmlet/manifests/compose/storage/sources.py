@@ -62,7 +62,7 @@ def in_one_spelling(
 def _source(mount: Mount, alike: Sequence[Mount], paths: Paths, app: str) -> str:
     """Return the spelling for a mount; ``alike`` has all mounts of the file that lead to its place."""
     written = [other.source for other in alike]
-    lent = [one.source for one in alike if not one.is_beside and paths.lent(paths.whole(one.source))]
+    lent = [one.source for one in alike if not one.is_beside and paths.lent(app, paths.whole(one.source))]
     if mount.source in lent:
         return mount.source
     known = [mount.source, *written, *paths.spellings(mount.source)]

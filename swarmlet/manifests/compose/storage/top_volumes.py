@@ -34,8 +34,8 @@ def begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
         elif share := bound_path(volume) or _share_of(volume):
             yield volume.fault(
                 f"is kept on the node of its service, without a driver: the files of {share} are missing"
-                " in it. To use them, lend their folder on a device that has it mounted"
-                " (SWARM_FOLDERS=NAME=/PATH), and write that path in place of the volume"
+                " in it. To use them, share their folder on a node that has it mounted"
+                " (swarmlet share /PATH), and write that path in place of the volume"
             )
         elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
             yield volume.fault("is kept on the node of its service, without a driver")

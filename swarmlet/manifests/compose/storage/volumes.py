@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from swarmlet.manifests.compose.storage import host_paths
 from swarmlet.manifests.compose.storage.in_place import obstacles
 from swarmlet.manifests.compose.storage.mounts import LentPath, Mount, Paths, mount_of
 from swarmlet.manifests.compose.storage.sources import in_one_spelling
@@ -20,17 +21,12 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.folder_listing import MOST_ENTRIES
-from swarmlet.model.folders import why_closed
+from swarmlet.model.folders import share_command, why_closed
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of
 from swarmlet.model.workload import MOST_VOLUMES
 
-_ENGINE: Final = (
-    "with the engine's socket it could do anything on the device. Instead,  ports  and  x-domain  publish"
-    " services,  stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
-)
-_MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
 #: Endings of names that files have, and folders do not.
 _FILE_NAME: Final = re.compile(
     r"\.(cer|cfg|cnf|conf|crt|css|csv|db|env|html|ini|js|json|jwk|key|lua|p12|pem|pfx|php|properties|py|sh|sql"
@@ -39,13 +35,24 @@ _FILE_NAME: Final = re.compile(
 #: Most folders that one notice names.
 _NAMED: Final = 5
 #: Notices about one volume, and about several.
+_IS_PARTIAL: Final = (
+    "is copied without {names}. If the app needs that, move {whole} to its node, share it there with"
+    "  swarmlet share  and write its absolute path here"
+)
 _ARE_MISSING: Final = (
     "is empty: there is no {paths} here, or nothing in it",
     "and others are empty: {paths} are not here, or have no files",
 )
 _ARE_UNLENT: Final = (
-    "begins empty. To use {paths} of a device, set  SWARM_FOLDERS={every}  there",
-    "and others begin empty. To use these folders of a device, set  SWARM_FOLDERS={every}  there",
+    "begins as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
+    "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
+)
+_SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use-shared"
+_ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
+_KEEPS_VOLUME: Final = (
+    "keeps its volume with the data in it, although {paths} is shared now. To switch to the folder, run "
+    " stratoswarm deploy --use-shared.  To bring the data along, first run  {stop}  and  {backup}  and on the"
+    " node  {unpack}"
 )
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
@@ -57,32 +64,6 @@ _IS_PLAIN: Final = (
 )
 #: Folders of a device whose files no service expects to find.
 _TEMPORARY: Final = ("/tmp", "/var/tmp", "/var/cache", "/run", "/var/run")  # noqa: S108 - not used here
-
-_ZONE: Final = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
-#: Paths of a device that containers do without, with what changes.
-_LEFT_OUT: Final = {
-    "/etc/localtime": _ZONE,
-    "/etc/timezone": _ZONE,
-    "/run/dbus": "is not kept: containers do not speak with the device's own services",
-}
-#: Paths that no container needs here: the node finds devices, and the kernel loads its own parts.
-_NEEDLESS: Final = {"/run/udev": "devices", "/lib/modules": "parts of the kernel"}
-_OF_ENGINE: Final = (
-    "these files belong to the engine:  stratoswarm logs  shows what workloads write, and  stratoswarm top "
-    " what they use"
-)
-#: Paths that no container gets, with what takes their place.
-_CLOSED: Final = {
-    "/run/docker.sock": _ENGINE,
-    "/run/podman": _ENGINE,
-    "/run/containerd": _ENGINE,
-    "/var/lib/docker": _OF_ENGINE,
-    "/var/lib/containers": _OF_ENGINE,
-    "/var/lib/containerd": _OF_ENGINE,
-    "/dev": "containers get devices by  devices, and  shm_size  sets the size of /dev/shm",
-    "/proc": _MEASURED,
-    "/sys": _MEASURED,
-}
 
 
 class Placed(NamedTuple):
@@ -116,8 +97,9 @@ def placed(
     }
     lost, faults = list[Fault](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
+    lost += _kept_volumes(mounts, paths, app)
     as_written = {mount.source for own in mounts.values() for mount in own}
-    mounts = in_one_spelling(mounts, volumes, paths, app, _is_of_device)
+    mounts = in_one_spelling(mounts, volumes, paths, app, host_paths.is_of_system)
     as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
     placing = _Placing(mounts, volumes, paths, app, _plain_files(workloads, mounts))
     changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
@@ -129,6 +111,28 @@ def placed(
     lost += [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
     return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare)
+
+
+def _kept_volumes(mounts: Mapping[str, Sequence[Mount]], paths: Paths, app: str) -> Iterator[Fault]:
+    """Yield a notice about the volumes that stay in the place of folders that were shared later."""
+    absolute = (one for own in mounts.values() for one in own if one.is_path and not one.is_beside)
+    first = {paths.whole(one.source): one for one in reversed([*absolute])}
+    kept = {path: volume for path in sorted(first) if (volume := paths.kept_volume(app, path))}
+    if kept:
+        unpack = (_unpack_command(f"{app}.tar", f"{app}/volumes/{kept[path]}", path) for path in kept)
+        notice = _KEEPS_VOLUME.format(
+            paths=few([*kept], _NAMED),
+            stop=shlex.join(["stratoswarm", "stop", "--app", app]),
+            backup=shlex.join(["stratoswarm", "volume", "backup", app, f"{app}.tar"]),
+            unpack="  and  ".join(unpack),
+        )
+        yield first[min(kept)].where.fault(notice)
+
+
+def _unpack_command(file: str, tree: str, folder: str) -> str:
+    """Return the command that copies a volume from a backup; the folder gets the owner of the volume too."""
+    rename = f"--transform=s,^{tree},.,S"
+    return shlex.join(["sudo", "tar", "-xpf", file, "--numeric-owner", "-C", folder, rename, tree])
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
@@ -150,11 +154,10 @@ def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[M
 
 
 class _Told(NamedTuple):
-    """A volume for a notice: its entry, its path, and a setting or command that concerns it."""
+    """A volume for a notice: its entry and its path."""
 
     where: Value
     path: str
-    advice: str = ""
 
 
 class _Folder(NamedTuple):
@@ -270,13 +273,16 @@ class _Placing:
         """Return the folder of a device that a service means."""
         if not mount.is_path or mount.is_beside:
             return None
-        return self._paths.lent(self._paths.whole(mount.source))
+        return self._paths.lent(self._app, self._paths.whole(mount.source))
 
     def _folder(self, mount: Mount, lent: LentPath) -> Value:
         if lent.read_only and not mount.read_only:
-            self.faults.append(mount.where.fault(f"its owner lends {mount.source} to read alone: write :ro"))
-        read_only = {"read_only": "true"} if mount.read_only else {}
-        return _map(mount.where, name=lent.name, path=mount.target, **read_only)
+            why = f"{mount.source} is shared read-only: write :ro, or run  {share_command(lent.path)}  there"
+            self.faults.append(mount.where.fault(why))
+        more = {"read_only": "true" if mount.read_only else "", "host_path": lent.path}
+        return _map(
+            mount.where, name=lent.name, path=mount.target, **{key: one for key, one in more.items() if one}
+        )
 
     def _becomes(self, mount: Mount) -> str:
         """Return ``volume`` or ``file``; nothing when it is left out, or refused."""
@@ -284,13 +290,8 @@ class _Placing:
             if _is_not_copied(mount):
                 self.lost.append(mount.where.fault(_IS_COPIED))
             return "volume"
-        if _reason(mount.source, _NEEDLESS):
-            return ""
-        if why := _reason(mount.source, _LEFT_OUT):
-            if why != _ZONE or not self._has_zone:
-                self.lost.append(mount.where.fault(why))
-        elif why := _reason(mount.source, _CLOSED):
-            self._refuse(mount, why, is_of_device=True)
+        if host_paths.is_of_system(mount.source):
+            self._without_system(mount)
         elif self._is_missed(mount):
             notice = f"there is no {mount.source} here, and  create_host_path  is false: bring it first"
             self._refuse(mount, notice)
@@ -303,6 +304,17 @@ class _Placing:
         else:
             return self._beside(mount) if mount.is_beside else self._elsewhere(mount)
         return ""
+
+    def _without_system(self, mount: Mount) -> None:
+        """Leave out a path of the host system, or refuse it."""
+        if why := host_paths.reason(mount.source, host_paths.LEFT_OUT):
+            if why != host_paths.ZONE or not self._has_zone:
+                self.lost.append(mount.where.fault(why))
+        elif host_paths.holds_data(mount.source) and mount.source in self._written:
+            volume = f"write  NAME:{mount.target}"
+            self._refuse(mount, f"this is a volume of the engine: {volume}  and, to keep its data, {_ADOPT}")
+        elif why := host_paths.reason(mount.source, host_paths.CLOSED):
+            self._refuse(mount, why, is_of_device=True)
 
     def _refuse(self, mount: Mount, why: str, *, is_of_device: bool = False) -> None:
         fault = mount.where.fault(why)
@@ -343,6 +355,9 @@ class _Placing:
         if kind is PathKind.FOLDER and (trouble := self._paths.trouble(path)):
             self._refuse(mount, trouble)
             return ""
+        if kind is PathKind.FOLDER and (names := self._paths.left_out(path)):
+            whole = self._paths.whole(path)
+            self.lost.append(mount.where.fault(_IS_PARTIAL.format(names=few(names, _NAMED), whole=whole)))
         if kind is PathKind.FOLDER and not is_written:
             return "file"
         if kind is PathKind.MISSING and _FILE_NAME.search(path):
@@ -353,32 +368,28 @@ class _Placing:
         return "volume"
 
     def _elsewhere(self, mount: Mount) -> str:
-        """Return what becomes of a folder of a device that nobody lends."""
-        path = self._paths.whole(mount.source)
-        if mount.source not in self._written and (closed := why_closed(path)):
-            why = _ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
+        """Return what becomes of a folder of a node that the application does not get."""
+        path, is_written = self._paths.whole(mount.source), mount.source in self._written
+        share = f"Run  {share_command(path if is_written else f'{path}:ro')}  on the node that has it"
+        if not is_written and (closed := why_closed(path)):
+            why = host_paths.ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
             self._refuse(mount, why, is_of_device=True)
-            return ""
-        if _FILE_NAME.search(path):
+        elif self._paths.kept_volume(self._app, path):
+            return "volume"
+        elif _FILE_NAME.search(path):
             self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
-            return ""
-        name = to_node_name(posixpath.basename(path)) or "files"
-        if self._has_data(mount):
+        elif self._paths.was_shared(self._app, path, mount.target):
+            self._refuse(mount, f"the app has used the folder {path}, which no node shares now. {share}")
+        elif self._has_data(mount):
             return "volume"
-        if mount.source in self._written and (why := self._why_expected(mount, path)):
-            lends = f"Set  SWARM_FOLDERS={name}={path}  on the device that has it, and start its agent again"
-            self._refuse(
-                mount, f"{why}. {lends}; or write  {name}:{mount.target}  to begin with an empty volume"
-            )
-            return ""
-        if mount.source in self._written:
-            if any(entry.path != path and entry.advice.startswith(f"{name}=") for entry in self._unlent):
-                name = to_node_name(self._names[mount.source]) or name
-            self._unlent.append(_Told(mount.where, path, f"{name}={path}"))
+        elif not is_written:
+            self._refuse(mount, f"no node shares {path}. {share}")
+        elif why := self._why_expected(mount, path):
+            volume = f"{to_node_name(posixpath.basename(path)) or 'files'}:{mount.target}"
+            self._refuse(mount, f"{why}. {share}; or write  {volume}  to begin with an empty volume")
+        else:
+            self._unlent.append(_Told(mount.where, path))
             return "volume"
-        lends = f"SWARM_FOLDERS={name}={path}:ro"
-        notice = f"no device lends {path}. Set  {lends}  on the one that has it, and start its agent again"
-        self._refuse(mount, notice)
         return ""
 
     def _why_expected(self, mount: Mount, path: str) -> str:
@@ -386,9 +397,9 @@ class _Placing:
         if self._paths.has_volume(self._app, self._names[mount.source]):
             return ""
         if around := self._paths.lent_around(path):
-            return f"a device lends {around}, and none lends {path} itself, whose files would be missing"
+            return f"a node shares {around}, but not {path} itself, whose files would be missing"
         if self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY:
-            return f"no device lends {path}, and the files that it has on this machine would be missing"
+            return f"no node shares {path}, and the files that it has on this machine would be missing"
         return ""
 
     def notices(self) -> Iterator[Fault]:
@@ -400,8 +411,8 @@ class _Placing:
             paths = [*dict.fromkeys(entry.path for entry in told)]
             if told:
                 text = alone if len(paths) == 1 else several
-                every = ",".join(dict.fromkeys(entry.advice for entry in told))
-                notice = text.format(paths=few(paths, _NAMED), every=every)
+                share = _SHARE.format(command=share_command(*paths))
+                notice = text.format(paths=few(paths, _NAMED), share=share)
                 yield told[0].where.fault(notice)
 
     def nested(self) -> Iterator[Fault]:
@@ -482,20 +493,6 @@ def _is_not_copied(mount: Mount) -> bool:
     """Return whether an entry, in either form, asks for a volume without the files of the image."""
     options = ",".join(text_of(mount.where).split(":")[2:]).split(",")
     return "nocopy" in options or mount.option("volume", "nocopy") == "true"
-
-
-def _is_of_device(path: str) -> bool:
-    return any(_reason(path, table) for table in (_NEEDLESS, _LEFT_OUT, _CLOSED))
-
-
-def _reason(path: str, table: Mapping[str, str]) -> str:
-    """Return the words about a path, or a path above it; empty when the table has none."""
-    if path == "/" or path.endswith("/docker.sock"):
-        return table.get("/proc" if path == "/" else "/run/docker.sock", "")
-    path = path.removeprefix("/var") if f"{path}/".startswith("/var/run/") else path
-    if path == "/run":  # has the sockets of engines
-        return table.get("/run/docker.sock", "")
-    return next((why for place, why in table.items() if f"{path}/".startswith(f"{place}/")), "")
 
 
 def _map(where: Value, **fields: str) -> Value:

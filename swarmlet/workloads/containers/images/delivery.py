@@ -20,12 +20,11 @@ import msgspec
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.oci import Manifest, Part, Platform, read_manifest
 from swarmlet.model.spec import Pushed
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.exit_states import Program, may_run
 from swarmlet.workloads.containers.images.registry import Held, Registry
 from swarmlet.workloads.containers.pull_progress import watch_pull
-from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import NotYetError
 from swarmlet.workloads.persistence.contents import Contents

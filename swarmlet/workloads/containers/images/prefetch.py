@@ -14,14 +14,14 @@ from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import ImageTarget
 from swarmlet.model.pull_progress import Fetched, Fetching, NotFetched, Report
-from swarmlet.model.workload import Assignment, Resources, WorkloadSpec
+from swarmlet.model.workload import Assignment, Resources, WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.exit_states import Program, may_run, other_processor
 from swarmlet.workloads.containers.images import pulled_images
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.emulators import is_emulated
+from swarmlet.workloads.containers.images.fetched_images import FetchedImages
 from swarmlet.workloads.containers.images.user_and_paths import Image
-from swarmlet.workloads.containers.request import image_of
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError
 
 #: Seconds between two reports of progress.
@@ -39,12 +39,14 @@ class Fetcher:
         node: Node,
         deliveries: Deliveries,
         login: Callable[[Job], Awaitable[str | None]],
+        data_dir: str,
     ) -> None:
         """Fetch for ``engine`` of ``node``; ``login`` returns the login for the registry of a job's image."""
         self._engine = engine
         self._node = node
         self._deliveries = deliveries
         self._login = login
+        self._fetched = FetchedImages(engine, data_dir)
 
     @contextlib.asynccontextmanager
     async def serve(self, target: ImageTarget) -> AsyncIterator[StreamDescriptors]:
@@ -80,6 +82,9 @@ class Fetcher:
 
     async def _outcome(self, target: ImageTarget) -> Fetched | NotFetched:
         try:
+            if target.remove:
+                await self._fetched.remove(target.remove)
+                return Fetched("")
             if target.keep is not None:
                 await pulled_images.tidy(self._engine, target.spec.image or "", target.keep, target.meant)
                 return Fetched("")
@@ -110,9 +115,12 @@ class Fetcher:
         is_foreign = image is not None and await self._foreign(spec, image) is not None
         if spec.pushed is None and (image is None or anew or is_foreign):
             job = Job(Assignment("image", "", 0, 0, spec), Resources())
+            is_new = image is None
             try:
                 # Its registry may have an image for this processor by now.
                 image = await self._engine.pull_anew(name, await self._login(job), keeps_tag=not is_foreign)
+                if is_new:
+                    await self._fetched.add(name)
                 if anew:
                     await pulled_images.mark(self._engine, name, image)
             except (SwarmletError, NotYetError):

@@ -33,12 +33,14 @@ class Shop(FakeApi):
         self.stored: tuple[Volume, ...] = ()
 
     def get(self, _kind: type, path: str, **_: str) -> SimpleNamespace:
-        spec = SimpleNamespace(app="shop", name="web", volumes=self.stored, ports=())
+        spec = SimpleNamespace(
+            app="shop", name="web", own_name="web", volumes=self.stored, ports=(), folders=(), container=None
+        )
         items = {
             "/v1/folders": [
                 FolderView(name="media", path=f"{self.root}/media", read_only=False, nodes=("a",))
             ],
-            "/v1/workloads": [SimpleNamespace(spec=spec, state=WorkloadState.RUNNING)],
+            "/v1/workloads": [SimpleNamespace(spec=spec, state=WorkloadState.RUNNING, created_ms=1)],
         }
         return SimpleNamespace(items=items.get(path, []))
 
@@ -102,7 +104,7 @@ def bound(device: str, **options: str) -> dict[str, object]:
 def test_a_volume_that_is_bound_to_a_folder_is_that_folder(shop: Shop) -> None:
     assert shop.deploy(["kept:/data"], volumes=bound("${PWD}/data"))[0].volumes[0].initial
     assert shop.deploy(["kept:/data"], volumes=bound("ROOT/media/"))[0].folders[0].name == "media"
-    assert "SWARM_FOLDERS=photos=ROOT/photos " in shop.refusal(["kept:/data"], volumes=bound("ROOT/photos"))
+    assert "swarmlet share ROOT/photos " in shop.refusal(["kept:/data"], volumes=bound("ROOT/photos"))
     shop.stored = (Volume("kept", "/data"),)
     assert shop.deploy(["kept:/data"], volumes=bound("ROOT/photos"))[0].volumes[0].name == "kept"
 
@@ -115,7 +117,7 @@ def test_the_files_of_a_share_are_said_to_be_missing(shop: Shop, capsys: pytest.
 def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
     assert shop.deploy(["ROOT/to-media/:/media"])[0].folders[0].name == "media"
     for path in ("media/films", "media/on-another-device", "photos"):
-        assert f"=ROOT/{path}  on the device that has it" in shop.refusal([f"ROOT/{path}:/data"])
+        assert f"swarmlet share ROOT/{path}  on the node that has it" in shop.refusal([f"ROOT/{path}:/data"])
     shop.stored = (Volume(name_of(f"{shop.root}/photos"), "/data"),)
     assert shop.deploy(["ROOT/photos:/data"])[0].volumes == shop.stored
 

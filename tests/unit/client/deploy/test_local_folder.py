@@ -13,6 +13,7 @@ from swarmlet.client.deploy.local_folder import LocalFolder
 from swarmlet.manifests.compose.storage.known_paths import KnownPaths
 from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.files import PathKind
+from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.folder_list import FolderList, FolderView
 from tests.fakes.api import FakeApi
 
@@ -31,7 +32,7 @@ class Cluster(FakeApi):
 def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KnownPaths:
     monkeypatch.setenv("HOME", "/home/ana")
     (tmp_path / "conf").mkdir()
-    return KnownPaths(LocalFolder(str(tmp_path)), ClusterFacts(Cluster()))
+    return KnownPaths(LocalFolder(str(tmp_path)), ClusterFacts(Cluster()), LoadOptions(use_shared=True))
 
 
 def test_a_path_is_a_file_a_folder_or_nothing(paths: KnownPaths, tmp_path: Path) -> None:
@@ -49,7 +50,7 @@ def test_a_folder_that_is_too_large_is_refused_before_it_is_read(paths: KnownPat
         os.truncate(film.fileno(), 2_000_000_000)
     told = paths.trouble("./conf")
     assert told.startswith("./conf has 2.0 GB, and at most 1.0 GB is copied to nodes")
-    assert f"SWARM_FOLDERS=conf={tmp_path}/conf" in told
+    assert f"swarmlet share {tmp_path}/conf" in told
 
 
 def test_a_socket_in_a_folder_is_named_with_what_to_do(paths: KnownPaths, tmp_path: Path) -> None:
@@ -66,5 +67,13 @@ def test_a_lent_folder_is_found_by_its_path(
     assert paths.whole("~/papers") == "/home/ana/papers"
     monkeypatch.chdir(tmp_path.parent)
     assert paths.whole("./conf") == f"{tmp_path.name}/conf"
-    assert paths.lent("/srv/films") == LentPath("movies")
-    assert paths.lent("/srv") is None
+    assert paths.lent("tv", "/srv/films") == LentPath("movies", path="/srv/films")
+    assert paths.lent("tv", "/srv") is None
+
+
+def test_what_a_copy_of_a_folder_lacks_is_named_unless_it_is_a_cache(
+    paths: KnownPaths, tmp_path: Path
+) -> None:
+    for name in (".git/.hg", "pages/.git", "__pycache__"):
+        (tmp_path / "conf" / name).mkdir(parents=True)
+    assert paths.left_out("./conf") == [".git", "pages/.git"]

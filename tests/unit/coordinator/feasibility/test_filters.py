@@ -114,12 +114,12 @@ def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabiliti
         (Lent("films", path="/srv/films"), None),
         (
             Lent("films"),
-            "its owner does not lend the folder films: SWARM_FOLDERS=films=/PATH on the node does",
+            "it does not share the folder films; run  swarmlet share films=/PATH  there",
         ),
         (Lent("films", "it is gone", path="/srv/films"), "the folder films cannot be used there: it is gone"),
         (
             Lent("films", "", path="/srv/films", read_only=True),
-            "its owner lends the folder films to read alone",
+            "it shares the folder films read-only",
         ),
     ],
 )

@@ -78,3 +78,30 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
         assert transfers.notes() == (note,)
         await deploy(client, DB)
         await until(lambda: transfers.look() or not transfers.notes())
+
+
+async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped_one(tmp_path, monkeypatch):
+    async with api(tmp_path) as client:
+        parts, policy = client.parts, {"schedule": "* * * * *", "folder": "shelf"}
+        await ready(client, "a")
+        await deploy(
+            client,
+            {**DB, "backup": policy | {"command": ["dump"]}},
+            {**DB, "name": "files", "backup": policy},
+        )
+        await placed(client, "db", 1)
+        await placed(client, "files", 1)
+        (node,) = parts.cluster.nodes.values()
+        kept = tuple(Kept(name, 0, "data", 1, 0, 1) for name in ("db", "files"))
+        await parts.state_writer.apply(volumes_command(node, kept, parts.clock.wall_ms()))
+        transfers = services_of(parts, client.nodes, QuietMesh()).transfers
+        monkeypatch.setattr(schedule, "_COMMAND_WAIT_S", -1)
+        transfers.look()
+        assert [note.detail for note in transfers.notes()] == [
+            "db has to run its backup command, and is not running"
+        ]
+        assert not transfers.jobs.views()
+        await client.ask("POST", "/v1/workloads/db/stop")
+        transfers.look()
+        assert len(transfers.jobs.views()) == 1
+        assert transfers.notes()[-1].summary == "the scheduled backups of shop leave out db, which is stopped"

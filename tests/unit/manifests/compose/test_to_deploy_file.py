@@ -24,7 +24,6 @@ from tests.unit.manifests.compose.test_assembly import Texts
 
 FILES = {".env": "LEVEL=info # or debug\nNAME='$x'\nBOTH=${LEVEL}-${TAG}\n"}
 ZONE = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
-PULLED = "the image that it names is pulled. To build it here, leave  image  out"
 AROUND = {"TAG": "9", "HOME": "/root"}
 
 
@@ -235,7 +234,6 @@ def test_what_is_lost_of_many_services_is_told_once() -> None:
     lost = convert(root, AROUND, load, "shop").lost
     assert [f"{notice.line} {notice.path} {notice.text}" for notice in grouped(lost)] == [
         "2 uts of 14 services is not kept: each container has the engine's default",
-        f"16 services.t.build is not kept: {PULLED}",
     ]
     option = "security_opt: [a=b, c=d]"
     for text, place in (
@@ -324,7 +322,8 @@ services:
     _, lost, wrong = read_all(text)
     builds = convert(read(text.encode())[0], AROUND, load, "shop").builds
     assert {name: build._replace(where=None) for name, build in builds.items()} == {  # type: ignore[arg-type]
-        "a": (None, "./9", (), "", "", ()),
+        "a": (None, "./9", (), "", "", (), ""),
+        "c": (None, "c", (), "", "FROM a", (), "c"),
         "b": (
             None,
             ".",
@@ -332,9 +331,10 @@ services:
             "b.Dockerfile",
             "",
             ("linux/arm64",),
+            "",
         ),
     }
-    assert [line.split()[1] for line in lost] == ["services.b.build.ssh", "services.c.build"]
+    assert [line.split()[1] for line in lost] == ["services.b.build.ssh"]
     assert not wrong
 
 
@@ -785,7 +785,7 @@ def test_notices_about_keys_in_a_list_name_those_keys() -> None:
     ("line", "said"),
     [
         ("cap_add: [SYS_ADMIN]", "the capability SYS_ADMIN"),
-        ("ipc: host", "the IPC namespace of the host"),
+        ("ipc: host", "the host's IPC namespace"),
         ("volumes: ['/run/user/1000/podman/podman.sock:/s:ro']", "the engine's socket"),
         ("volumes: ['/var/lib:/s:ro']", "no device can share /var/lib"),
         (f"networks: {{default: {{aliases: {[f'n{number}' for number in range(40)]}}}}}", "41 names"),

@@ -44,7 +44,7 @@ class Machine(NoPaths):
     def whole(self, path: str) -> str:
         return path.replace("~", "/home/ana")
 
-    def lent(self, path: str) -> LentPath | None:
+    def lent(self, app: str, path: str) -> LentPath | None:
         return LENT.get(path)
 
 
@@ -92,8 +92,8 @@ def test_a_folder_that_is_not_there_yet_is_a_volume_named_after_it() -> None:
     ]
     assert not refused
     (told,) = lost
-    assert told.startswith("services.web.volumes[2] and others begin empty. To use these folders")
-    assert "SWARM_FOLDERS=x=/home/ana/x,srv-x=/srv/x  there" in told
+    assert told.startswith("services.web.volumes[2] and others begin as empty volumes that no other app sees")
+    assert "swarmlet share /home/ana/x /srv/x  on its node" in told
 
 
 def test_two_folders_never_become_one_volume() -> None:
@@ -219,12 +219,12 @@ def test_a_folder_that_a_device_lends_is_asked_for_by_its_name() -> None:
     }
     assert not lost + refused
     _, _, (told,) = one("/srv/films:/films")
-    assert "its owner lends /srv/films to read alone: write :ro" in told
+    assert "/srv/films is shared read-only: write :ro" in told
 
 
 def test_a_folder_to_read_that_nobody_lends_is_refused_with_the_setting_that_lends_it() -> None:
     _, lost, (told,) = one("~/My Films:/films:ro")
-    assert "no device lends /home/ana/My Films. Set  SWARM_FOLDERS=my-films=/home/ana/My Films:ro  on" in told
+    assert "no node shares /home/ana/My Films. Run  swarmlet share '/home/ana/My Films:ro'  on" in told
     assert not lost
 
 
@@ -239,7 +239,7 @@ def test_paths_of_the_device_itself_are_left_out_or_refused_with_what_takes_thei
         "/run/user/1000/docker.sock:/s": "stratoswarm ui",
         "/:/rootfs:ro": "stratoswarm top",
         "/sys:/sys:ro": "stratoswarm top",
-        "/dev/dri:/dev/dri": "devices",
+        "/dev:/dev": "devices",
         "/var/run:/var/run:ro": "stratoswarm ui",
         "/var/lib/docker/containers:/logs:ro": "stratoswarm logs",
     }

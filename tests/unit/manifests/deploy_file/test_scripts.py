@@ -33,9 +33,12 @@ def looked(fields: str) -> tuple[Value, dict[str, tuple[str, ...]], list[str]]:
 @pytest.mark.parametrize(
     ("fields", "asked"),
     [
-        ("source: sensor.py", Requirements(("rich",), "", ">=3.12")),
-        ("source: app", Requirements(("rich",), "", ">=3.12")),
-        ("source: app, requirements: [], python_version: 3.20", Requirements((), "3.20", ">=3.12")),
+        ("source: sensor.py", Requirements(("rich",), "", ">=3.12", "requires-python and dependencies")),
+        ("source: app", Requirements(("rich",), "", ">=3.12", "requires-python and dependencies")),
+        (
+            "source: app, requirements: [], python_version: 3.20",
+            Requirements((), "3.20", ">=3.12", "requires-python"),
+        ),
         ("source: app, command: [-m, http.server], python_version: 3.11", Requirements((), "3.11")),
     ],
 )

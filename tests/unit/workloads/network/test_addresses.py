@@ -76,6 +76,13 @@ def test_the_line_of_an_external_name_follows_its_address_and_goes_with_it(names
     assert with_names(f"{OWN}192.0.2.1\tmail\n", names, {"mail"}) == OWN + after
 
 
+def test_a_name_with_capitals_has_both_spellings_once_unless_the_user_has_a_line_for_it() -> None:
+    names = dict.fromkeys(("shop_db", "Shop_DB"), "10.0.0.9")
+    hosts = with_names("10.0.0.9\tshop_db\n", names, {"10.0.0.9", *names})
+    assert with_names(hosts, names, {"10.0.0.9", *names}) == hosts == "10.0.0.9\tshop_db\n10.0.0.9\tShop_DB\n"
+    assert with_names("192.0.2.1 SHOP_db\n", names, {"10.0.0.9"}) == "192.0.2.1 SHOP_db\n"
+
+
 def test_a_name_leaves_its_address_in_an_earlier_subnet_and_stays_at_the_containers_own() -> None:
     kept, names = (
         "127.0.0.1\tlocalhost\n10.0.6.39\tdb\n",

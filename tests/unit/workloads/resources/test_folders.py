@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.config.folders import lent_folders
+from swarmlet.config.sharing import Sharing
 from swarmlet.errors import SwarmletError
 from swarmlet.model.devices import Lent
 from swarmlet.model.folders import ListedFolder
@@ -33,7 +34,9 @@ def listed(tmp_path: Path) -> tuple[ListedFolder, ...]:
 
 async def given(listed: tuple[ListedFolder, ...], tmp_path: Path, *folders: Folder) -> Grant:
     job = Job(assignment(image="x", folders=folders), Resources())
-    return await FolderProvider(listed, Node("c", "n", "pi"), str(tmp_path / "agent" / "data")).grant(job)
+    return await FolderProvider(
+        lambda: Sharing(listed), Node("c", "n", "pi"), str(tmp_path / "agent" / "data")
+    ).grant(job)
 
 
 async def test_a_container_gets_the_folder_that_it_names_and_no_more_rights_than_it_asks_for(
@@ -51,8 +54,8 @@ async def test_a_container_gets_the_folder_that_it_names_and_no_more_rights_than
 @pytest.mark.parametrize(
     ("folder", "why"),
     [
-        (Folder("music", "/m"), "its owner does not lend it"),
-        (Folder("papers", "/p"), "its owner lends it to read alone"),
+        (Folder("music", "/m"), "it is not shared"),
+        (Folder("papers", "/p"), "it is shared read-only"),
         (Folder("papers", "/p", read_only=True), "there is no folder"),
         (Folder("agent", "/a"), "which the agent keeps to itself"),
     ],

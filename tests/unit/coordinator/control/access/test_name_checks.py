@@ -32,12 +32,12 @@ PLAIN = {
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
-    "PastedFile": "text variables project",  # it changes nothing, and its request is checked when it is sent
+    "PastedFile": "text variables project privileged",  # its request is checked when it is sent
     "PodNetwork": "services service_links as_before",
-    "Service": "ports cluster_ip unready udp",
+    "Service": "ports cluster_ip unready udp replica",
     "ServicePort": "port target name",
     "Domain": "path exact port visitors upstream implied",
-    "Proxy": "authority authority_root email",
+    "Proxy": "authority authority_root email behind private",
     "Resources": "cpu memory_mb gpus",
     "File": "path size executable unpack most_bytes most_files access listing",
     "Listing": "size",
@@ -60,8 +60,11 @@ PLAIN = {
     "Schedule": "at timezone overlap shifts since asked",
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
         sysctls ulimits pids scratch_mb scratch_on_disk scratch_from node_name_env
-        stdin cap_drop soft_ulimits no_entrypoint""",
-    "Folder": "path read_only",
+        stdin cap_drop soft_ulimits no_entrypoint file_capabilities""",
+    "HostAccess": """privileged cap_add cap_drop security_opt device_cgroup_rules devices group_add namespaces
+        mounts""",
+    "HostMount": "source path read_only propagation",
+    "Folder": "path read_only host_path",
     "BackupPolicy": "command schedule timezone keep",
     "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
     "Step": "name command env entrypoint user never_root directory mounts pushed",
@@ -86,7 +89,7 @@ PLAIN = {
     "OneOff": "of app together terminal",
     "FilesRequest": "path into replica",
     "OutputsRequest": "path replica",
-    "DeployRequest": "workloads prune dry_run pull every timezone found compose idle",
+    "DeployRequest": "workloads prune dry_run pull every timezone found compose idle privileged",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",

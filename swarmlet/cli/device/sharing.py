@@ -1,0 +1,201 @@
+"""``swarmlet share``, ``unshare`` and ``privileged``: what the owner lets apps use of this device."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import subprocess
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.boot import installed
+from swarmlet.boot.manager import find_command
+from swarmlet.boot.service import AGENT, at_boot
+from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.render import Renderer
+from swarmlet.cli.services import service_of_node, settings_of_agent, sudo
+from swarmlet.cli.settings import add_settings, load_node_settings, node_to_show
+from swarmlet.config import node_settings, sharing
+from swarmlet.config.folders import find_folder
+from swarmlet.config.node_settings import Config
+from swarmlet.config.share_changes import with_folder
+from swarmlet.config.sharing import Sharing
+from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.identity.store import absence
+from swarmlet.model.folders import ListedFolder
+from swarmlet.model.responses import API_VERSION
+from swarmlet.report.local import Command, send_command
+from swarmlet.system import installation
+from swarmlet.system.disks import KNOWN
+
+_WHERE: Final = frozenset({"data_dir"})
+_ANSWER_S: Final = 10.0
+
+
+def _add_options(parser: Parser) -> None:
+    add_common(parser)
+    add_settings(parser, node_settings.SETTINGS, _WHERE)
+
+
+def add_share(parser: Parser) -> None:
+    """Add the options of ``share``."""
+    _add_options(parser)
+    parser.add_argument(
+        "folders",
+        nargs="*",
+        metavar="[NAME=]PATH[:ro]",
+        help="a folder to share, with :ro read-only; without any, list the shared folders",
+    )
+    add_output(parser, ("table", "json", "yaml"))
+    parser.set_defaults(run=share)
+
+
+def add_unshare(parser: Parser) -> None:
+    """Add the options of ``unshare``."""
+    _add_options(parser)
+    parser.add_argument(
+        "folders", nargs="+", metavar="FOLDER", help="the name or the path of a shared folder"
+    )
+    parser.set_defaults(run=unshare)
+
+
+def add_privileged(parser: Parser) -> None:
+    """Add the options of ``privileged``."""
+    _add_options(parser)
+    parser.add_argument("state", nargs="?", choices=("on", "off"), help="without it, show which one holds")
+    parser.set_defaults(run=privileged)
+
+
+def share(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Add folders to those that are shared, and list them all."""
+    config = _node(args)
+    kept, now = sharing.stored(config.data_dir), _in_effect(config)
+    if args.folders:
+        folders, fixed = list(kept.folders), [one for one in now.folders if one not in kept.folders]
+        for entry in args.folders:
+            folders = with_folder(folders, fixed, _folder_of(entry))
+        new = [folder for folder in folders if folder not in kept.folders]
+        for folder in new:
+            _prepare(folder, config.data_dir, render)
+        now = _change(config, replace(kept, folders=tuple(folders)))
+        if new:
+            _open_service(config.data_dir, render)
+    rows = [[one.name, one.path, "read-only" if one.read_only else "read-write"] for one in now.folders]
+    render.emit(
+        {"apiVersion": API_VERSION, "items": [folder._asdict() for folder in now.folders]},
+        args.output,
+        table=lambda _wide: (("NAME", "PATH", "ACCESS"), rows),
+        names=list,
+    )
+    return Exit.DONE
+
+
+def unshare(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Stop sharing folders. Containers that have them keep them until they end."""
+    config = _node(args)
+    kept, now, gone = sharing.stored(config.data_dir), _in_effect(config), set[ListedFolder]()
+    for word in args.folders:
+        named = {one for one in now.folders if word == one.name or _whole(word) == one.path}
+        if not named:
+            raise usage_error(f"{word} is not shared", "swarmlet share  lists the shared folders")
+        if not named <= {*kept.folders}:
+            raise usage_error(f"SWARM_FOLDERS shares {word}", "remove it there, and restart the agent")
+        gone |= named
+    now = _change(config, replace(kept, folders=tuple(one for one in kept.folders if one not in gone)))
+    for folder in sorted(gone):
+        if folder in now.folders:
+            render.warn(f"SWARM_FOLDERS still shares {folder.path}: remove it there, and restart the agent")
+        else:
+            Path(config.data_dir, KNOWN, folder.name).unlink(missing_ok=True)
+            render.say(f"{folder.path} is no longer shared; a container that has it keeps it until it exits")
+    return Exit.DONE
+
+
+def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
+    """Allow or forbid privileged containers, or show whether they are allowed."""
+    config = _node(args)
+    if args.state is None:
+        render.out("on" if _in_effect(config).privileged else "off")
+        return Exit.DONE
+    wanted = args.state == "on"
+    if _change(config, replace(sharing.stored(config.data_dir), privileged=wanted)).privileged != wanted:
+        raise usage_error("the setting SWARM_PRIVILEGED says otherwise", "remove it, and restart the agent")
+    if wanted:
+        render.say("administrators of the cluster may now run privileged apps here, which amounts to root")
+        render.say("next: stratoswarm deploy --privileged")
+    else:
+        render.say("privileged apps are not allowed here; those that run are stopped")
+    return Exit.DONE
+
+
+def _node(args: argparse.Namespace) -> Config:
+    """Return the settings of this device's node, which may be that of ``stratoswarm up``."""
+    directory = node_to_show(args).data_dir
+    if not installed.has_data(AGENT, directory):
+        raise absence(directory)
+    return load_node_settings(args, settings_of_agent(args)[1]).config
+
+
+def _in_effect(config: Config) -> Sharing:
+    """Return what the node allows. A running agent knows its own settings, and tells the cluster at once."""
+    try:
+        return msgspec.convert(send_command(config.data_dir, Command("sharing"), _ANSWER_S), Sharing)
+    except SwarmletError as failure:
+        if failure.code == Code.USAGE:
+            raise usage_error("the running agent is too old for this", "update it, or restart it") from None
+        if failure.code != Code.AGENT_NOT_RUNNING:
+            raise
+        return sharing.in_effect(config)
+
+
+def _change(config: Config, changed: Sharing) -> Sharing:
+    try:
+        sharing.store(config.data_dir, changed)
+    except OSError as failure:
+        detail = f"{config.data_dir} cannot be written: {(failure.strerror or str(failure)).lower()}"
+        raise usage_error(detail, "run the command as the owner of that directory, or with sudo") from None
+    return _in_effect(config)
+
+
+def _whole(path: str) -> str:
+    return os.path.abspath(os.path.expanduser(path))  # noqa: PTH100, PTH111 - links stay as they are written
+
+
+def _folder_of(entry: str) -> ListedFolder:
+    name, path, read_only = re.findall(r"(?s)\A(?:([^/=]*)=)?(.*?)(:ro)?\Z", entry)[0]
+    if not path:
+        raise usage_error(f"{entry!r} names no folder", "swarmlet share /srv/films")
+    return ListedFolder(name, _whole(path), bool(read_only))
+
+
+def _prepare(folder: ListedFolder, data_dir: str, render: Renderer) -> None:
+    """Create a folder that is missing, as Docker does; refuse one that containers could not use."""
+    found = find_folder(folder, data_dir)
+    if found.is_missing and not folder.read_only:
+        try:
+            Path(folder.path).mkdir(parents=True)
+        except OSError as failure:
+            detail = f"{folder.path} cannot be created: {(failure.strerror or str(failure)).lower()}"
+            raise usage_error(detail, "create it, and run this command again") from None
+        render.say(f"created {folder.path}")
+    elif found.trouble:
+        fix = found.fix if found.is_missing or found.is_away else "share another folder"
+        raise usage_error(f"{folder.path} cannot be shared: {found.trouble}", fix)
+
+
+def _open_service(data_dir: str, render: Renderer) -> None:
+    """Install a service of systemd again, since its unit names the folders to which it may write backups."""
+    manager = service_of_node(data_dir)
+    if manager is None or manager.home is not None or manager.file.suffix != ".service":
+        return
+    command, found = at_boot(manager.program), find_command(manager.program)
+    start = installation.command(manager.program) if installation.launcher() is None else found and (found,)
+    if manager.options is not None and start:
+        render.say(f"updating the service {manager.program}, so that it can write backups to shared folders")
+        if not subprocess.run([*start, *command.split()[1:], "--quiet"], check=False).returncode:
+            return
+    render.say(f"apps can use the folder now; to keep backups in it, also run  {sudo()}{command}")

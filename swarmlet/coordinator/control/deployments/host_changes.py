@@ -1,0 +1,100 @@
+"""Checks what a deployment changes in the privileges and the host folders of its workloads. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.control.images.deployment_images import NEW
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
+from swarmlet.model.in_place import sources_of, why_not_copied
+from swarmlet.model.names import few
+from swarmlet.model.paths import from_root
+from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
+
+
+def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse workloads that ask for a privilege that they do not have yet.
+
+    Raises:
+        SwarmletError: ``SWL-553``.
+    """
+    privileged = [spec for spec in specs if host_access(spec)]
+    rows = {row.spec.name: row for row in (oldest_first(cluster, app) if privileged else ())}
+    for spec in privileged:
+        row = rows.get(spec.name)
+        held = privileges_of(row.spec) if row and not row.rollout.dropped else ()
+        if new := [one for one in privileges_of(spec) if {one, one.removesuffix(":ro")}.isdisjoint(held)]:
+            raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
+
+
+def host_warnings(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[str]:
+    """Yield where a folder replaces a volume, ports open for IPv6, and privileges have no effect."""
+    for change, spec, row, _ in diffs:
+        was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
+        if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
+            yield (
+                f"the published ports of {spec.own_name} now open for IPv6 too. To keep IPv4 only, give them"
+                f" the address 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
+            )
+        folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
+        for volume in row.spec.volumes if row else ():
+            if folder := folders.get(from_root(volume.path)):
+                yield (
+                    f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
+                    f" What it wrote there before stays in the volume {volume.name}, and was not copied"
+                )
+    if any(host_access(diff.spec) for diff in diffs):
+        whole = cluster.whole
+        allowing = [features for features in whole.features.values() if PRIVILEGED in features]
+        if allowing and all(MAPS_ROOT in features for features in allowing):
+            yield (
+                "the container engine runs without root, so privileged containers get only the rights of its"
+                " user. Bluetooth and most devices need an engine that runs as root"
+            )
+
+
+def in_place_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+    """Yield where data stays behind, and what backups lack from this deployment on.
+
+    Raises:
+        SwarmletError: ``SWL-608``: a service that runs would go on with other data than it has written.
+    """
+    rows = {row.spec.name: row for row in oldest_first(cluster, app)} if app else {}
+    is_first = sources_of(specs) != sources_of(row.spec for row in rows.values())
+    if (is_first or any(spec.backup for spec in specs)) and (warning := why_not_copied(specs)):
+        yield warning
+    for spec in (spec for spec in specs if spec.name in rows):
+        row = rows[spec.name]
+        for change, way in _changes(row.spec, spec):
+            if not (row.stopping or is_over(cluster, row)):
+                raise invalid_request(change, f"{way}  stratoswarm stop --app {app}  and deploy again")
+            yield change
+
+
+def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, str]]:
+    """Yield each path that gets other data than a workload has written there, and the way to go on."""
+    name = after.own_name
+    for path, source, volume in _pairs(before, after):
+        change = (
+            f"{name} had {source} in place, and without --in-place {path} is the volume {volume}:"
+            " a copy of it, or the volume of an earlier deployment"
+        )
+        yield change, "add --in-place. To go on with the volume:"
+    for _, source, volume in _pairs(after, before):
+        way = (
+            "leave --in-place out. Or bring the files into the project, from the tar file of"
+            f"  stratoswarm volume backup {after.app} , then"
+        )
+        yield f"what was written to the volume {volume} stays there, and is not in {source}", way
+
+
+def _pairs(mounting: WorkloadSpec, copying: WorkloadSpec) -> Iterator[tuple[str, str, str]]:
+    """Yield each path that is in place in one workload and a volume in the other, with both of these."""
+    volumes = {from_root(volume.path): volume.name for volume in copying.volumes if not volume.read_only}
+    for folder in mounting.folders or ():
+        if folder.source and (volume := volumes.get(from_root(folder.path))):
+            yield folder.path, folder.source, volume

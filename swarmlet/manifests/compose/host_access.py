@@ -1,0 +1,121 @@
+"""Finds what a service asks of its host, for a deployment that is privileged. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from swarmlet.manifests.compose.devices import device_of
+from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.storage.host_paths import is_of_host, is_socket
+from swarmlet.manifests.compose.storage.mounts import Mount, mount_of
+from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.values import items_of, text_of
+from swarmlet.model.spec import (
+    ENGINE_SOCKET,
+    NETWORK_CAPABILITIES,
+    ROOT_CAPABILITIES,
+    HostNamespace,
+    capability_name,
+)
+
+#: The keys that can make a service privileged.
+KEYS: Final = frozenset(
+    {"cap_add", "device_cgroup_rules", "privileged", "security_opt", "volumes", *HostNamespace}
+)
+#: It would replace the containers of the cluster behind the back of their agent.
+_WATCHTOWER: Final = r"(\A|/)watchtower([:@]|\Z)"
+_SECCOMP_FILE: Final = r"seccomp[:=](?!unconfined\Z)"
+_PROPAGATION: Final = r"r?(shared|slave|private)"
+
+
+class Asked(NamedTuple):
+    """The keys of a service without those for its host, the field ``container.host``, and what is lost."""
+
+    rest: dict[str, Value]
+    host: dict[str, Value]
+    lost: list[Fault]
+
+    @property
+    def socket(self) -> Value | None:
+        """The entry that mounts the engine's socket, if there is one."""
+        mounts = items_of(self.host.get("mounts"))
+        return next((one for one in mounts if mount_of(one).source == ENGINE_SOCKET), None)
+
+
+def asked_of_host(keys: Mapping[str, Value]) -> Asked:
+    """Split the keys of a service, whose variables are filled in. One that needs no privilege keeps all."""
+    rest, lost = dict(keys), list[Fault]()
+    mounts = [mount_of(entry) for entry in items_of(keys.get("volumes"))]
+    of_host = [mount for mount in mounts if mount.is_path and is_of_host(mount.source)]
+    shared = [
+        rest.pop(name)._replace(content=name.value)
+        for name in HostNamespace
+        if text_of(keys.get(name)) == "host"
+    ]
+    options = items_of(rest.pop("security_opt", None))
+    lost += (Difference.SECCOMP_FILE.at(one) for one in options if re.match(_SECCOMP_FILE, text_of(one)))
+    options = [one for one in options if not re.match(_SECCOMP_FILE, text_of(one))]
+    added = _capabilities(rest.pop("cap_add", None))
+    needs_privileges = (
+        of_host
+        or shared
+        or keys.keys() & {"privileged", "device_cgroup_rules"}
+        or any(not text_of(one).startswith("no-new-privileges") for one in options)
+        or {*map(text_of, added)} - {*ROOT_CAPABILITIES, *NETWORK_CAPABILITIES}
+    )
+    if not needs_privileges or re.search(_WATCHTOWER, text_of(keys.get("image"))):
+        return Asked(dict(keys), {}, [])
+    lists = {
+        "mounts": [*map(_host_mount, of_host)],
+        "namespaces": shared,
+        "security_opt": options,
+        "cap_add": added,
+        "cap_drop": _capabilities(rest.pop("cap_drop", None)),
+        "device_cgroup_rules": items_of(rest.pop("device_cgroup_rules", None)),
+        "group_add": items_of(rest.pop("group_add", None)),
+        "devices": _renamed_devices(rest) if "privileged" in keys else [],
+    }
+    host = {name: entries[0]._replace(content=entries) for name, entries in lists.items() if entries}
+    if privileged := rest.pop("privileged", None):
+        host["privileged"] = privileged
+    if of_host:
+        rest["volumes"] = keys["volumes"]._replace(
+            content=[one.where for one in mounts if one not in of_host]
+        )
+    if network := [one for one in added if text_of(one) in NETWORK_CAPABILITIES]:
+        rest["cap_add"] = keys["cap_add"]._replace(content=network)  # it may change its routes
+    return Asked(rest, host, lost)
+
+
+def _capabilities(value: Value | None) -> list[Value]:
+    return [entry._replace(content=capability_name(text_of(entry))) for entry in items_of(value)]
+
+
+def _renamed_devices(keys: dict[str, Value]) -> list[Value]:
+    """Take the paths out of ``devices``, since ``privileged`` brings them all; return renamed ones."""
+    entries = [(entry, device_of(entry) or "") for entry in items_of(keys.get("devices"))]
+    if others := [entry for entry, device in entries if not device.startswith("/")]:
+        keys["devices"] = keys["devices"]._replace(content=others)
+    else:
+        keys.pop("devices", None)
+    return [
+        entry._replace(content=one)
+        for entry, one in entries
+        if one.startswith("/") and one.count(":") == 1 and ":/" in one
+    ]
+
+
+def _host_mount(mount: Mount) -> Value:
+    options = (*",".join(text_of(mount.where).split(":")[2:]).split(","), mount.option("bind", "propagation"))
+    fields = {
+        "source": ENGINE_SOCKET if is_socket(mount.source) else mount.source,
+        "path": posixpath.normpath(mount.target),
+        "read_only": str(mount.read_only).lower(),
+        "propagation": next((one for one in options if re.fullmatch(_PROPAGATION, one)), ""),
+    }
+    return mount.where._replace(
+        content={name: mount.where._replace(content=text, quoted=True) for name, text in fields.items()}
+    )

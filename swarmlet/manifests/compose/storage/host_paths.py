@@ -1,0 +1,81 @@
+"""The paths of a host system that Compose files mount, and what becomes of them without privileges. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from swarmlet.model.paths import is_in
+
+ENGINE: Final = (
+    "with the engine's socket it could do anything on the device. Instead,  ports  and  x-domain  publish"
+    " services,  stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
+)
+ZONE: Final = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
+_MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
+_OF_ENGINE: Final = (
+    "these files belong to the engine:  stratoswarm logs  shows what workloads write, and  stratoswarm top "
+    " what they use"
+)
+_ORDINARY: Final = "is left out: every container has this device"
+#: Paths that containers do without, with what changes.
+LEFT_OUT: Final = {
+    "/etc/localtime": ZONE,
+    "/etc/timezone": ZONE,
+    "/run/dbus": "is left out: D-Bus, and with it Bluetooth, needs  stratoswarm deploy --privileged",
+    **dict.fromkeys(("/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"), _ORDINARY),
+}
+#: Paths that no container needs here: the node finds devices, and the kernel loads its own parts.
+NEEDLESS: Final = {"/run/udev": "devices", "/lib/modules": "parts of the kernel"}
+#: Paths that only privileged containers get, with what takes their place.
+CLOSED: Final = {
+    "/run/docker.sock": ENGINE,
+    "/run/podman": ENGINE,
+    "/run/containerd": ENGINE,
+    "/var/lib/docker": _OF_ENGINE,
+    "/var/lib/containers": _OF_ENGINE,
+    "/var/lib/containerd": _OF_ENGINE,
+    "/dev": "containers get devices by  devices, and  shm_size  sets the size of /dev/shm",
+    "/proc": _MEASURED,
+    "/sys": _MEASURED,
+}
+#: The paths below ``/dev`` that are no devices, or lead to whole disks.
+_NO_DEVICE: Final = r"/dev(\Z|/(shm|mqueue|pts|log|hugepages|disk|mapper|fd|std\w+|null|u?random|zero)(/|\Z))"
+#: A volume of an engine, which holds the data of an application.
+_VOLUME: Final = r"/var/lib/(docker|containers/storage)/volumes/."
+
+
+def reason(path: str, table: Mapping[str, str]) -> str:
+    """Return the words about a path, or a path above it; empty when the table has none."""
+    if path == "/" or is_socket(path):
+        return table.get("/proc" if path == "/" else "/run/docker.sock", "")
+    path = path.removeprefix("/var") if is_in(path, "/var/run") else path
+    if path == "/run":  # has the sockets of engines
+        return table.get("/run/docker.sock", "")
+    return next((why for place, why in table.items() if is_in(path, place)), "")
+
+
+def is_socket(path: str) -> bool:
+    """Return whether a path is the socket of Docker or Podman."""
+    return path.endswith(("/docker.sock", "/podman.sock"))
+
+
+def is_of_system(path: str) -> bool:
+    """Return whether a path is a part of the host system, and no folder with an application's files."""
+    return any(reason(path, table) for table in (NEEDLESS, LEFT_OUT, CLOSED))
+
+
+def is_of_host(path: str) -> bool:
+    """Return whether a privileged container gets the host's own files for a path."""
+    return is_of_system(path) and reason(path, LEFT_OUT) not in {ZONE, _ORDINARY}
+
+
+def is_device(path: str) -> bool:
+    """Return whether a path can stand in ``devices`` too."""
+    return is_in(path, "/dev") and not re.match(_NO_DEVICE, path)
+
+
+def holds_data(path: str) -> bool:
+    """Return whether a path of the host system leads into a volume."""
+    return re.match(_VOLUME, path) is not None

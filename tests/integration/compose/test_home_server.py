@@ -1,0 +1,232 @@
+"""What a home server needs of its host: shared folders, privileged apps, and images that it builds."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shlex
+import shutil
+import subprocess
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+import docker
+import pytest
+
+from swarmlet.workloads.containers import identity
+from tests.fakes.images import no_containers_left, remove_image, shell_image
+from tests.integration import oracle
+from tests.integration.harness import eventually
+from tests.integration.home import Home
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]
+
+STAY = "trap exit TERM; sleep 999 & wait"
+
+
+@pytest.fixture
+def image() -> Iterator[str]:
+    with shell_image() as name:
+        yield name
+
+
+@pytest.fixture
+def engine() -> Iterator[docker.APIClient]:
+    with contextlib.closing(docker.APIClient(version="auto", timeout=60)) as client:
+        yield client
+
+
+@pytest.fixture
+def home(home: Home, image: str, engine: docker.APIClient) -> Iterator[Home]:
+    """The cluster of ``up``, of whose node the engine keeps nothing."""
+    home.up()
+    label = f"{identity.LABEL_NODE}={home.wait_state(home.own_node, 'ready')['node_uid']}"
+    with no_containers_left(label):
+        yield home
+        home.stratoswarm("down")
+        for container in engine.containers(all=True, filters={"label": label}):
+            engine.remove_container(container["Id"], force=True)
+    for volume in engine.volumes(filters={"label": label})["Volumes"] or ():
+        engine.remove_volume(volume["Name"], force=True)
+
+
+def on_node(home: Home, *words: str) -> subprocess.CompletedProcess[str]:
+    return home.swarmlet(*words, STRATOSWARM_DATA_DIR=str(home.cluster_dir))
+
+
+def printed(text: str, start: str) -> list[str]:
+    """Return the words of the first command in a message that begins so."""
+    return shlex.split(re.findall(rf"  ({start}.*?)(?:  |$)", text, re.MULTILINE)[0])
+
+
+def project(home: Home, name: str, services: str) -> str:
+    (folder := home.directory / name).mkdir(exist_ok=True)
+    (folder / "compose.yaml").write_text(f"services:\n{services}")
+    return str(folder)
+
+
+def says(home: Home, name: str, text: str) -> None:
+    eventually(lambda: text in home.stratoswarm("logs", name).stdout, f"{name} saying {text!r}")
+
+
+def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_another(
+    home: Home, image: str, tmp_path: Path
+) -> None:
+    def app(name: str) -> str:
+        script = f"echo found $$(cat /config/log); echo {name} >> /config/log; {STAY}"
+        usual = f"image: '{image}', user: '1000', volumes: ['{tmp_path}/srv/{name}/config:/config']"
+        services = f'  {name}: {{{usual}, command: [sh, -c, "{script}"]}}\n'
+        return project(home, name, f'{services}  {name}-scan: {{{usual}, command: [sh, -c, "{STAY}"]}}')
+
+    tv, music = app("tv"), app("music")
+    first = home.stratoswarm("deploy", tv)
+    assert on_node(home, *printed(first.stderr, "swarmlet share")[1:]).returncode == 0
+
+    kept = home.stratoswarm("deploy", tv)
+    assert ("unchanged" in kept.stdout, "keeps its volume" in kept.stderr) == (True, True), kept.stderr
+    home.stratoswarm_ok(*printed(kept.stderr, "stratoswarm stop")[1:])
+    *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
+    home.stratoswarm_ok(*backup, str(tmp_path / file))
+    subprocess.run(printed(kept.stderr, "sudo tar")[1:], cwd=tmp_path, check=True)
+    assert (tmp_path / "srv/tv/config").stat().st_uid == 1000
+    home.stratoswarm_ok("deploy", tv, "--use-shared")
+    says(home, "tv", "found tv\n")
+    assert (tmp_path / "srv/tv/config/log").read_text() == "tv\ntv\n"
+    assert "unchanged" in home.stratoswarm_ok("deploy", tv)
+
+    listed = on_node(home, "share", f"{tmp_path}/srv/music/config").stdout
+    assert [line.split()[0] for line in listed.splitlines()[1:]] == ["config", "music-config"]
+    (tmp_path / "srv/music/config").chmod(0o777)
+    home.stratoswarm_ok("deploy", music)
+    home.stratoswarm_ok("down")
+    home.up()
+    assert on_node(home, "share").stdout == listed
+
+    assert on_node(home, "unshare", "config").returncode == 0
+    assert "which no node shares now" in home.stratoswarm("deploy", tv).stderr
+    assert on_node(home, "share", f"config={tmp_path}/srv/music/config").returncode == 0
+    home.stratoswarm("restart", "tv", "--detach")
+    why = f"and not {tmp_path}/srv/tv/config"
+    eventually(lambda: why in home.stratoswarm("why", "tv").stdout, "tv waiting for its own folder")
+    assert (tmp_path / "srv/music/config/log").read_text() == "music\n"
+
+
+LOOK = """grep -E 'CapEff|CapBnd|NoNewPrivs|Seccomp:' /proc/self/status; id -G; ls /dev | grep -v '^[.]'
+readlink /proc/self/ns/pid /proc/self/ns/ipc 2>&1 | grep -cF -e "$PID" -e "$IPC"
+grep -E ' /(host|var/run/docker.sock|run/docker.sock) ' /proc/mounts | cut -d ' ' -f 2,4 | cut -d , -f 1"""
+
+
+def test_a_privileged_app_needs_the_owner_and_the_flag_and_gets_what_compose_gives(
+    home: Home, image: str, engine: docker.APIClient
+) -> None:
+    oracle.needs_compose()
+    name = f"hub{uuid.uuid4().hex[:8]}"
+    asks = {
+        "all": "privileged: true, devices: [/dev/zero:/dev/ttyACM0]",
+        "some": "cap_add: [SYS_ADMIN], cap_drop: [MKNOD], security_opt: ['seccomp:unconfined']",
+        "beside": "pid: host, ipc: host, group_add: [77], volumes: ['/proc:/host:ro']",
+        "socket": "volumes: ['/var/run/docker.sock:/var/run/docker.sock']",
+    }
+    usual = f'image: "{image}", command: [sh, -c, "{STAY}"], restart: always'
+    folder = project(home, name, "".join(f"  {one}: {{{usual}, {keys}}}\n" for one, keys in asks.items()))
+    refused = home.stratoswarm("deploy", folder)
+    deploy = ["deploy", folder, "--privileged"]
+    assert printed(refused.stderr.splitlines()[-1], "stratoswarm deploy")[-2:] == deploy[1:], refused.stderr
+    assert "swarmlet privileged on" in home.stratoswarm(*deploy).stderr
+    assert on_node(home, *printed(refused.stderr, "swarmlet privileged")[1:]).returncode == 0
+    assert "host access: privileged" in home.stratoswarm_ok(*deploy)
+    assert "pid: host" in home.stratoswarm_ok("inspect", "beside")
+
+    def look(container: str) -> str:
+        spaces = {kind.upper(): str(Path(f"/proc/self/ns/{kind}").readlink()) for kind in ("pid", "ipc")}
+        return engine.exec_start(
+            engine.exec_create(container, ["sh", "-c", LOOK], environment=spaces)
+        ).decode()
+
+    ours = oracle.containers(engine, f"{identity.LABEL_APP}={name}", identity.LABEL_NAMES)
+    try:
+        oracle.compose(Path(folder), "up", "--detach")
+        theirs = oracle.containers(engine, f"com.docker.compose.project={name}", "com.docker.compose.service")
+        assert {one: look(ours[one]) for one in asks} == {one: look(theirs[one]) for one in asks}
+    finally:
+        oracle.compose(Path(folder), "down", "--timeout", "0")
+
+    assert home.stratoswarm_ok("deploy", folder).count("unchanged") == len(asks)
+    file = Path(folder, "compose.yaml")
+    file.write_text(file.read_text().replace("[SYS_ADMIN]", "[SYS_ADMIN, SYS_PTRACE]"))
+    assert re.search("SWL-553.*cap_add: SYS_PTRACE", home.stratoswarm("deploy", folder).stderr)
+
+    assert on_node(home, "privileged", "off").returncode == 0
+    running = {"label": f"{identity.LABEL_APP}={name}"}
+    eventually(lambda: not engine.containers(filters=running), "the privileged containers ending")
+    eventually(lambda: "does not allow privileged" in home.stratoswarm("why", "all").stdout, "the reason")
+    assert on_node(home, "privileged", "on").returncode == 0
+    eventually(lambda: len(engine.containers(filters=running)) == len(asks), "their return")
+
+
+def test_a_helper_is_left_out_by_name_and_a_setup_runs_again_for_new_data(home: Home, image: str) -> None:
+    setup = 'sh -c "echo a >> /data/log"'
+    folder = project(
+        home,
+        "shop",
+        f"""
+  prepare: {{image: "{image}", restart: on-failure, volumes: ["data:/data"], command: {setup}}}
+  once: {{image: "{image}", restart: "no", volumes: ["data:/data"], command: {setup}}}
+  site:
+    image: "{image}"
+    depends_on: [updater]
+    volumes: ["data:/data"]
+    command: sh -c "until [ \\$$(cat /data/log | wc -l) = 2 ]; do sleep 0.1; done; echo ready; {STAY}"
+  updater: {{image: "{image}", volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}}
+volumes: {{data: }}
+""",
+    )
+    without = re.findall(r"--without (\S+)", home.stratoswarm("deploy", folder).stderr)
+    assert without == ["updater"]
+    for _ in range(2):
+        home.stratoswarm_ok("deploy", folder, "--without", "updater")
+        says(home, "site", "ready")
+        home.stratoswarm_ok("stop", "--app", "shop")
+        assert "runs again" not in home.stratoswarm_ok("deploy", folder, "--without", "updater", "--dry-run")
+        home.stratoswarm_ok("volume", "rm", "--app", "shop", "--yes")
+    assert (
+        "has no effect"
+        in home.stratoswarm("deploy", folder, "--without", "updater,nobody", "--dry-run").stderr
+    )
+
+
+def test_an_image_that_no_registry_has_is_built_and_its_earlier_builds_are_removed(
+    home: Home, image: str, engine: docker.APIClient
+) -> None:
+    if not shutil.which("docker"):
+        pytest.skip("needs the docker command")
+    app = f"gate{uuid.uuid4().hex[:8]}"
+    usual = f'image: "127.0.0.1:1/{app}", command: [sh, -c, "cat /word; {STAY}"]'
+    folder = project(home, app, f"  gate: {{build: ., {usual}}}\n  twin: {{{usual}}}")
+    dangling = engine.images(filters={"dangling": True}, quiet=True)
+    try:
+        for word in ("first", "second"):
+            Path(folder, "Dockerfile").write_text(f"FROM {image}\nCOPY word /word\n")
+            Path(folder, "word").write_text(word)
+            done = home.stratoswarm("deploy", folder, timeout_s=180)
+            assert (done.returncode, "cannot be pulled" in done.stderr) == (0, word == "first"), done.stderr
+            says(home, "gate", word)
+            says(home, "twin", word)
+        assert engine.images(filters={"dangling": True}, quiet=True) == dangling
+    finally:
+        home.stratoswarm("rm", app)
+        for tag in (f"{app}-gate", f"127.0.0.1:1/{app}"):
+            remove_image(engine, tag)
+
+
+def test_a_user_other_than_root_gets_the_capability_that_the_owner_has_granted(
+    home: Home, image: str
+) -> None:
+    home.stratoswarm_ok("nodes", "grant", home.own_node, "--allow", "net-admin")
+    usual = f'image: "{image}", user: "1000", command: [sh, -c, "grep NoNewPrivs /proc/self/status; {STAY}"]'
+    services = f"  poll: {{{usual}, cap_add: [NET_RAW]}}\n  plain: {{{usual}}}\n"
+    limited = f"  limited: {{{usual}, cap_add: [NET_RAW], security_opt: ['no-new-privileges:true']}}"
+    home.stratoswarm_ok("deploy", project(home, "monitor", services + limited))
+    for name, flag in (("poll", 0), ("plain", 1), ("limited", 1)):
+        says(home, name, f"NoNewPrivs:\t{flag}")
