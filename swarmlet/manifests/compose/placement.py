@@ -40,6 +40,8 @@ class Placement(Fields):
     _goes_on = False
     #: Whether it says so of a failure.
     _tries_again = False
+    #: Whether it is a server also with  restart: "no",  which otherwise makes a task.
+    is_server = False
 
     def _settle_restart(self) -> None:
         """Let a service stay ended, as under Compose, unless the file says when it starts again."""
@@ -51,6 +53,8 @@ class Placement(Fields):
     def _on_restart(self, value: Value) -> None:
         policy, _, times = text_of(value).partition(":")
         policy = _RESTARTS.get(policy.lower(), policy.lower())
+        if policy == "never" and self.is_server:
+            return
         self._tries_again = True
         if policy == "always":
             self._goes_on = True

@@ -23,6 +23,8 @@ from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
+from swarmlet.model.spec import Mode
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.workload import privileges_of
 
 #: The files that Compose looks for, in its order, and those that it lays over them.
@@ -164,6 +166,7 @@ class Project:
             paths=self._places,
             taken=self._taken,
             privileged=self._is_privileged,
+            tasks=self._tasks,
             without=self.options.without,
         )
         needed = [build for build in converted.builds.values() if self.options.build or not build.image]
@@ -186,6 +189,13 @@ class Project:
             notice += f". To lend, add {entries} to SWARM_DEVICES on {self._node}, and start its agent again"
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
+
+    def _tasks(self, app: str) -> set[str]:
+        """Return the tasks of an application that nobody has stopped."""
+        own = (
+            one for one in self._facts.all_workloads if one.spec.app == app and one.spec.mode is Mode.BATCH
+        )
+        return {one.spec.own_name for one in own if one.state is not WorkloadState.STOPPED}
 
     def _is_privileged(self, app: str) -> bool:
         """Return whether the user says so, or else the application is privileged and keeps its privileges."""

@@ -75,6 +75,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     taken: Callable[[str], Taken] = lambda _app: {},
     privileged: Callable[[str], bool] = lambda _app: False,
     without: Collection[str] = (),
+    tasks: Callable[[str], Collection[str]] = lambda _app: (),
 ) -> Converted:
     """Return what a Compose file asks for.
 
@@ -88,6 +89,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         taken: Returns the published ports that other applications than the named one have.
         privileged: Returns whether the named application gets the access to its host that it asks for.
         without: The keys whose refused values are left out, and the services that are.
+        tasks: Returns the workloads of the named application that are deployed as tasks.
 
     Raises:
         TooLargeError: It has too many services, or they grow too large.
@@ -121,8 +123,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         any(KEYS & parts_of(service).keys() for service in running.values()) and privileged(text_of(app)),
         without,
     )
-    ending = set(_ending(services))
+    ending = set(_awaited(services, "service_completed_successfully"))
     readers = {name: Service(name, value, context, ends=name in ending) for name, value in running.items()}
+    for name in _servers(running) - ending:  # one that an earlier version made a task stays that
+        readers[name].is_server = to_node_name(name) not in tasks(text_of(app))
     builds: dict[str, Build] = {}
     workloads, implied = _workloads(running, readers, context, builds)
     readers = {name: readers[name] for name in workloads}
@@ -292,9 +296,20 @@ def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:
         yield services[0][0].fault(f"{verb} for the {profiles} (COMPOSE_PROFILES={','.join(names)})")
 
 
-def _ending(services: Mapping[str, Value]) -> Iterator[str]:
-    """Yield the services for whose good end another one waits."""
+def _servers(services: Mapping[str, Value]) -> set[str]:
+    """Return the services that may not restart, but have ports, a domain, or a health that others await."""
+    healthy = set(_awaited(services, "service_healthy"))
+    return {
+        name
+        for name, keys in ((name, parts_of(service)) for name, service in services.items())
+        if text_of(keys.get("restart")) not in {"", "always", "unless-stopped", "on-failure"}
+        and (name in healthy or keys.keys() & {"ports", "x-domain"})
+    }
+
+
+def _awaited(services: Mapping[str, Value], wanted: str) -> Iterator[str]:
+    """Yield the services for which another one waits with a condition."""
     for service in services.values():
         for name, condition in parts_of(parts_of(service).get("depends_on")).items():
-            if text_of(parts_of(condition).get("condition")) == "service_completed_successfully":
+            if text_of(parts_of(condition).get("condition")) == wanted:
                 yield name

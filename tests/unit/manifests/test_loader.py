@@ -17,7 +17,9 @@ from swarmlet.manifests.compose.storage.mounts import NoPaths
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
-from swarmlet.model.spec import File
+from swarmlet.model.spec import File, Mode
+from swarmlet.model.states import WorkloadState
+from swarmlet.model.workload import Kind, WorkloadSpec
 
 WEB = "services: {web: {image: web, %s}}\n"
 
@@ -162,3 +164,23 @@ def test_pods_that_are_spread_without_a_choice_get_a_warning(nodes, replicas, op
         Files(["a.yaml"], {"a.yaml": text.encode()}, Texts({})), {}, cluster, LoadOptions(**options)
     )
     assert ("--together" in str(bundle)) is is_told
+
+
+@pytest.mark.parametrize(
+    ("keys", "deployed", "mode"),
+    [
+        ("ports: ['80:80']", "", "service"),
+        ("ports: ['80:80']", "running", "batch"),
+        ("ports: ['80:80']", "stopped", "service"),
+        ("init: true", "", "batch"),
+    ],
+)
+def test_a_server_that_may_not_restart_is_no_task_unless_it_runs_as_one(keys, deployed, mode) -> None:
+    cluster, text = EmptyCluster(), "name: shop\n" + WEB % f"restart: 'no', {keys}"
+    spec = WorkloadSpec(name="web", kind=Kind.CONTAINER, app="shop", mode=Mode.BATCH)
+    cluster.all_workloads = [SimpleNamespace(spec=spec, state=WorkloadState(deployed))] if deployed else []
+    bundle = load(
+        Files(["compose.yaml"], {"compose.yaml": text.encode()}, Texts({})), {}, cluster, LoadOptions()
+    )
+    (web,) = bundle.requests[0].workloads
+    assert (web.mode, web.restart) == (mode, "never")

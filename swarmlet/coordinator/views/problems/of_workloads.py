@@ -163,12 +163,13 @@ def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
 def _of_update(row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
     rollout = row.rollout
     serves = f"; version {row.version} serves" if workload.running and row.version != rollout.failed else ""
+    culprit = cause_of(rollout).other
     return Symptom(
         f"update:{row.workload_id}:{rollout.failed}",
         ProblemKind.UPDATE_FAILED,
         row.spec.app or row.workload_id,
         rollout.reason + serves,
-        f"{_LOGS} --previous {workload.name}",
+        f"stratoswarm why {row.spec.app}/{culprit}" if culprit else f"{_LOGS} --previous {workload.name}",
         rollout.since_ms,
         workload=workload,
         cause=cause_of(rollout),
