@@ -17,7 +17,7 @@ _RUN: Final = re.compile(r"\b(?:docker|podman)\s{1,9}(?:container\s{1,9})?run\b"
 #: The first line of a text that is neither empty, nor a comment, nor the fence of Markdown.
 _FIRST_LINE: Final = re.compile(r"(?m)^[^\S\n]*+(?![#`~]|$)(.{1,300})")
 #: The beginnings of YAML, JSON and TOML.
-_DOCUMENT: Final = r"""[-{\[%"']|[^\s:]+ ?:(\s|\Z)|[\w.-]+ = |\w+=["{\[]"""
+_DOCUMENT: Final = r"""[-{\[%"']|[^\s:]+ ?:(\s|\Z)|[\w.-]+ = |[a-z]\w*=["{\[]"""
 _IMAGE: Final = r"[\w$][\w$.:/@{}?+-]*"
 _SHORT: Final = {
     "a": "attach", "c": "cpu-shares", "d": "detach", "e": "env", "h": "hostname", "i": "interactive",
@@ -95,6 +95,12 @@ def _arguments(commands: list[list[str]]) -> list[str]:
                 pass
             case ["mkdir", *_]:
                 pass
+            case ["export", entry, *_] | [entry, *_] if variable := re.match(r"(\w+)=", entry):
+                raise ValueError(f"it sets {variable[1]}: move that line to Variables, without  export")
+            case ["docker" | "podman", "volume" | "network" as kind, "create", *_]:
+                raise ValueError(
+                    f"the options of  docker {kind} create  cannot be read: write a Compose file"
+                )
             case _ if runs and (command[0].startswith("-") or len(command) == 1):
                 raise ValueError("it goes on after a line that does not end in \\")
             case _:

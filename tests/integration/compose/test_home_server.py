@@ -70,14 +70,16 @@ def says(home: Home, name: str, text: str) -> None:
     eventually(lambda: text in home.stratoswarm("logs", name).stdout, f"{name} saying {text!r}")
 
 
+@pytest.mark.parametrize("users", [1, 2])
 def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_another(
-    home: Home, image: str, tmp_path: Path
+    home: Home, image: str, tmp_path: Path, users: int
 ) -> None:
     def app(name: str) -> str:
         script = f"echo found $$(cat /config/log); echo {name} >> /config/log; {STAY}"
         usual = f"image: '{image}', user: '1000', volumes: ['{tmp_path}/srv/{name}/config:/config']"
         services = f'  {name}: {{{usual}, command: [sh, -c, "{script}"]}}\n'
-        return project(home, name, f'{services}  {name}-scan: {{{usual}, command: [sh, -c, "{STAY}"]}}')
+        scanner = f'  {name}-scan: {{{usual}, command: [sh, -c, "{STAY}"]}}'
+        return project(home, name, services + scanner * (users - 1))
 
     tv, music = app("tv"), app("music")
     first = home.stratoswarm("deploy", tv)
@@ -86,6 +88,9 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     kept = home.stratoswarm("deploy", tv)
     assert ("unchanged" in kept.stdout, "keeps its volume" in kept.stderr) == (True, True), kept.stderr
     home.stratoswarm_ok(*printed(kept.stderr, "stratoswarm stop")[1:])
+    assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, (
+        "also while it is stopped"
+    )
     *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
     home.stratoswarm_ok(*backup, str(tmp_path / file))
     subprocess.run(printed(kept.stderr, "sudo tar")[1:], cwd=tmp_path, check=True)

@@ -81,6 +81,8 @@ def test_a_variable_stays_one_where_a_shell_would_replace_it(typed: str, written
         ("-d", "names no image"),
         ("web 'sh", "not closed"),
         ("web && docker logs web", "leave out  docker logs web"),
+        ("-v $D:/c web; export D=/srv", "it sets D: move that line to Variables"),
+        ("web; docker volume create --opt o=bind x", "options of  docker volume create"),
         ("-d\n web", "a line that does not end in"),
     ],
 )

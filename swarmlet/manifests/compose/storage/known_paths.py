@@ -69,7 +69,9 @@ class KnownPaths:
                 f"{spec.own_name}/0/{volume.name}"
                 for spec in self.deployed(app)
                 for volume in spec.volumes
-                if volume.name in names and volume.of in {"", spec.name} and self.has_volume(app, volume.name)
+                if volume.name in names
+                and (volume.of or spec.name) == spec.name
+                and self.has_volume(app, volume.name)
             ),
             "",
         )
