@@ -116,6 +116,8 @@ def _service(words: deque[str]) -> _Service:
         value = _path(option, typed)
         if option in _OF_NETWORKS:
             networks.setdefault(_OF_NETWORKS[option], []).append(value)
+        elif option == "env-file":  # Docker keeps quotation marks, # and $ in such a file
+            service.setdefault("env_file", []).append({"path": value, "format": "raw"})
         elif option in _LISTS:
             service.setdefault(_LISTS[option], []).append(value)
         elif option in _READERS:
@@ -165,6 +167,7 @@ def _path(option: str, value: str) -> str:
     """Return a value with the current folder and the home folder as Compose writes them."""
     if option in _PATHS:
         start = r"(\A|(?<=source=)|(?<=src=))"
+        value = re.sub(rf"{start}\$(HOME|\{{HOME\}})(?=[/:,]|\Z)", HOME, value)
         value = re.sub(rf"{start}{HOME}", "~", re.sub(rf"{start}{HERE}(?=[/:,]|\Z)", ".", value))
     if HERE in value or HOME in value:
         raise ValueError(f"only a shell knows the folder in {value[:60]}: write its whole path")

@@ -48,6 +48,8 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     if not faults and bundle.requests[0].app == _UNNAMED:
         faults.append(Fault(1, "", _NO_NAME))
     warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
+    if "env_file" in compose and not pasted.variables:
+        warnings.append("--env-file sets nothing: paste the lines of that file under Variables")
     if folder.mounted:
         warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
     if faults:

@@ -17,6 +17,8 @@ from swarmlet.manifests.compose.storage.mounts import NoPaths
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
+from swarmlet.manifests.pasted_file import translate
+from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.spec import File, Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.workload import Kind, WorkloadSpec
@@ -184,3 +186,11 @@ def test_a_server_that_may_not_restart_is_no_task_unless_it_runs_as_one(keys, de
     )
     (web,) = bundle.requests[0].workloads
     assert (web.mode, web.restart) == (mode, "never")
+
+
+def test_a_pasted_command_reads_its_env_file_as_docker_does_and_knows_that_it_has_no_home() -> None:
+    text, variables = "docker run --env-file .env -v $HOME/c:/c web", 'A="q r"\nB=x # c\nC=pa$word\n'
+    found = translate(PastedFile(text=text, variables=variables), EmptyCluster())
+    assert found.request.workloads[0].env == {"A": '"q r"', "B": "x # c", "C": "pa$word"}
+    assert any("the folder ~/c instead, write the whole path" in one for one in found.warnings)
+    assert any("sets nothing" in one for one in translate(PastedFile(text=text), EmptyCluster()).warnings)

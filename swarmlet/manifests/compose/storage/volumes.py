@@ -48,6 +48,7 @@ _ARE_UNLENT: Final = (
     "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
 )
 _SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use-shared"
+_SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet share PATH  on its node"
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
     "keeps its volume with the data in it, although {paths} is shared now. To switch to the folder, run "
@@ -411,7 +412,8 @@ class _Placing:
             paths = [*dict.fromkeys(entry.path for entry in told)]
             if told:
                 text = alone if len(paths) == 1 else several
-                share = _SHARE.format(command=share_command(*paths))
+                is_whole = not any(path.startswith("~") for path in paths)  # a pasted file has no home
+                share = _SHARE.format(command=share_command(*paths)) if is_whole else _SHARE_WHOLE
                 notice = text.format(paths=few(paths, _NAMED), share=share)
                 yield told[0].where.fault(notice)
 
