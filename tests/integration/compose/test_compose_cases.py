@@ -149,7 +149,7 @@ def test_a_compose_file_gives_what_docker_compose_gives(world: World, tmp_path: 
     for case, app in apps.items():
         done = world.stratoswarm("deploy", str(tmp_path / app / f"{case}.yaml"), "--detach")
         assert done.returncode == 0, done.stderr
-        assert ("services.ready.build is not kept" in done.stderr) is (case == "image-and-build")
+        assert f"builds {app}-ready" not in done.stderr, "its image is there"
 
     def lines(case: str, service: str) -> list[str]:
         return world.stratoswarm("logs", f"{apps[case]}/{service}").stdout.splitlines()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -147,7 +148,7 @@ services:
         assert home.view("image", "ls")["items"] == []
         done = home.stratoswarm("deploy", str(folder))
         assert done.returncode == 0, done.stderr
-        assert "services.a.build is not kept: the image that it names is pulled" in done.stderr
+        assert re.findall(r"^builds \S+-(\w) ", done.stderr, re.MULTILINE) == ["b"], "the image of a is there"
         prints(home, "b", "WORD=first\n")
 
         (folder / "new").write_text("what no instruction copies changes nothing")
