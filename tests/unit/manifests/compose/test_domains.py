@@ -130,7 +130,7 @@ def test_only_domains_of_labels_are_implied() -> None:
         ({"x-domain": "a.de", "x-domains": "b.de"}, "are the same"),
         ({"x-domain": "a.de", "expose": [80], "ports": ["22:22"]}, "has several (22, 80)"),
         ({"x-domain": "a.de", "ports": ["80-81:80-81"]}, "has several (80, 81)"),
-        ({"x-domain": "a.de", "restart": "no"}, "is for a service"),
+        ({"x-domain": "a.de", "deploy": {"mode": "replicated-job"}}, "is for a service"),
         ({"x-domain": "a.de", "network_mode": "service:vpn"}, "put the domain on vpn"),
     ],
 )
