@@ -326,7 +326,10 @@ impl Protection {
             .min(hard_limit(libc::RLIMIT_NOFILE as libc::c_int));
         let mut limits = vec![
             (libc::RLIMIT_CORE as libc::c_int, limit(0, 0)),
-            (libc::RLIMIT_NOFILE as libc::c_int, limit(files.min(SOFT_FILES), files)),
+            (
+                libc::RLIMIT_NOFILE as libc::c_int,
+                limit(files.min(SOFT_FILES), files),
+            ),
         ];
         if let Some(bytes) = request.max_file_bytes {
             let bytes = bytes.min(hard_limit(libc::RLIMIT_FSIZE as libc::c_int));
