@@ -129,7 +129,7 @@ class _Trip:
             began = time.monotonic()
             self._update_badly(action)
             self._timeline.bad_updates.append((began, time.monotonic()))
-        elif action == "roll-back" and self._try("revert", self._subject):
+        elif action == "roll-back" and self._try("revert", self._subject) and self._can_run():
             self._expect_version(1, "a rollback", _UNWAITED_S)
         elif action == "scale" and self._try("scale", store, "3") and self._timeline.visits[-1].works:
             self._expect(lambda _: self._home.workload("store")["running"] == 3, "scaling")
@@ -150,7 +150,7 @@ class _Trip:
         elif journey.work == "schedule":
             self._until(lambda visit: not visit.works, _SCHEDULE_S)
             self._until(lambda visit: visit.works, rules.STATUS_S + 10)
-        elif journey.event != "node-lost" or self._timeline.visits[-1].works:
+        elif self._can_run():
             # A version that works at first cannot be told from a good one, and the command has to say so.
             front = "cli" if as_admin else journey.front
             is_late = mode in {"exits-later", "turns-unhealthy"}
@@ -167,6 +167,10 @@ class _Trip:
             self._expect(
                 lambda visit: visit.works and self._nodes_of_store() == {"left"}, "a move", _UNWAITED_S
             )
+
+    def _can_run(self) -> bool:
+        """Return false for an app that needs the lost node: the rule on status asks for its problem."""
+        return self._journey.event != "node-lost" or self._timeline.visits[-1].works
 
     def _has_update(self) -> bool:
         return self._home.workload(app.subject_of(self._journey)).get("update") is not None
@@ -195,8 +199,7 @@ class _Trip:
         if action == "remove":
             self._remove()
             return
-        # An app that needs the lost node stays down, and the rule on status asks for its problem.
-        can_run = self._journey.event != "node-lost" or self._timeline.visits[-1].works
+        can_run = self._can_run()
         if self._try("stop", app.NAME):
             self._expect(lambda visit: visit.answer is None, "stopping")
             again = ("deploy", self._file()) if self._journey.front == "kubectl" else ("start", app.NAME)
