@@ -6,6 +6,7 @@ The library's ``shlex`` gives the same words, and takes a minute for a word of a
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import Final
 
 #: The most words, gaps, quoted texts and escapes of one command.
@@ -17,6 +18,21 @@ _PIECE: Final = re.compile(
 )
 
 
+def pieces(pattern: re.Pattern[str], command: str) -> Iterator[tuple[str, re.Match[str]]]:
+    """Yield the pieces of a command, each after the name of its group in ``pattern``.
+
+    Raises:
+        ValueError: One is of the group ``open``, or there are too many.
+    """
+    for number, piece in enumerate(pattern.finditer(command)):
+        kind = piece.lastgroup or ""
+        if kind == "open":
+            raise ValueError("a quotation mark in it is not closed")
+        if number == MOST_PIECES:
+            raise ValueError(f"it has more than {MOST_PIECES:,} words, gaps and quoted texts")
+        yield kind, piece
+
+
 def split(command: str) -> list[str]:
     """Return the words of a command.
 
@@ -25,12 +41,7 @@ def split(command: str) -> list[str]:
     """
     words: list[list[str]] = []
     is_in_word = False
-    for number, piece in enumerate(_PIECE.finditer(command)):
-        kind = piece.lastgroup or ""
-        if kind == "open":
-            raise ValueError("a quotation mark in it is not closed")
-        if number == MOST_PIECES:
-            raise ValueError(f"it has more than {MOST_PIECES:,} words, gaps and quoted texts")
+    for kind, piece in pieces(_PIECE, command):
         if kind != "gap":
             words += [] if is_in_word else [[]]
             words[-1].append(_unescaped(piece[kind]) if kind == "double" else piece[kind])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.shell_words import MOST_PIECES
+from swarmlet.manifests.shell_words import pieces
 
 _PIECE: Final = re.compile(
     r"""(?P<gap>[ \t\r\n]+)|'(?P<single>[^']*)'|"(?P<double>(?:[^"\\]++|\\.)*+)"|(?P<end>[;&|<>])"""
@@ -34,12 +34,7 @@ def split(command: str) -> Words:
     """
     words: list[list[str]] = []
     is_in_word, is_in_ticks, end = False, False, ""
-    for number, piece in enumerate(_PIECE.finditer(command)):
-        kind = piece.lastgroup or ""
-        if kind == "open":
-            raise ValueError("a quotation mark in it is not closed")
-        if number == MOST_PIECES:
-            raise ValueError(f"it has more than {MOST_PIECES:,} words, gaps and quoted texts")
+    for kind, piece in pieces(_PIECE, command):
         is_in_ticks ^= kind == "tick"
         if kind == "end" and not is_in_ticks:
             end = piece[0]
