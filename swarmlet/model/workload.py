@@ -435,6 +435,7 @@ def privileges_of(spec: WorkloadFields) -> tuple[str, ...]:
         *(["privileged"] if host.privileged else []),
         *(f"{key}: {value}" for key in lists for value in getattr(host, key)),
         *(f"{namespace}: host" for namespace in host.namespaces),
+        *(["network_mode: host"] if spec.network is Network.HOST else []),
         *dict.fromkeys(mount.source + (":ro" if mount.read_only else "") for mount in host.mounts),
     ) or ("the engine's default capabilities",)
 

@@ -167,6 +167,8 @@ class Application:
         for mount in service.get("volumes", ()) if "never:socket" in self._needs else ():
             if mount.get("source", "").endswith("docker.sock"):
                 yield "socket", f"[ -S {quote(mount['target'])} ]"
+        for device in service.get("devices", ()) if "device" in self._needs else ():
+            yield "device", f"[ -e {quote(device['target'])} ]"
         if "hostnet" in self._needs and service.get("network_mode") == "host":
             yield "hostnet", f"[ $(readlink /proc/self/ns/net) = '{Path('/proc/self/ns/net').readlink()}' ]"
 
@@ -190,8 +192,6 @@ class Application:
                 > container["State"]["StartedAt"]
             ):
                 yield f"order {other} in {name}"
-        if "device" in self._needs and service.get("devices") and not container["HostConfig"]["Devices"]:
-            yield f"device in {name}"
 
     def _ports(self, name: str, service: Mapping[str, Any]) -> Iterator[str]:
         ports = [port for port in service.get("ports", ()) if port.get("published")]

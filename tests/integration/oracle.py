@@ -78,6 +78,7 @@ def _traits(container: Mapping[str, Any]) -> Traits:
         "Devices": {  # Difference.CAPABILITIES: no container may make a device's file
             (one["PathOnHost"], one["PathInContainer"], one["CgroupPermissions"].replace("m", ""))
             for one in traits["Devices"] or ()
+            if not (traits["Privileged"] and one["PathOnHost"] == one["PathInContainer"])  # it has all
         },
         "ExtraHosts": set(traits["ExtraHosts"] or ()),
         "Ulimits": {limit["Name"]: limit for limit in traits["Ulimits"] or ()},

@@ -17,7 +17,9 @@ from tests.integration.hostile import as_stranger
 
 
 @contextlib.contextmanager
-def two_engines(directory: Path, **of_coordinator: str) -> Iterator[Home]:
+def two_engines(
+    directory: Path, of_right: dict[str, str] | None = None, **of_coordinator: str
+) -> Iterator[Home]:
     """Yield the cluster; both engines have a shell as its ``image``, and ``left`` is that agent."""
     own.lacking("podman", "busybox", "catatonit", "nft", "newuidmap")
     with own.cell() as cell, shell_image() as image, home_in(directory) as home:
@@ -30,7 +32,7 @@ def two_engines(directory: Path, **of_coordinator: str) -> Iterator[Home]:
         os.chown(token, own.UID, own.UID)
         places = "--token-file", str(token), "--data-dir", f"{cell.place}/home/a"
         join = as_stranger([*home.of_devices.swarmlet, "join", *places], own.UID)
-        settings = {"SWARM_NODE_NAME": "right", "SWARM_DOCKER_HOST": str(podman)}
+        settings = {"SWARM_NODE_NAME": "right", "SWARM_DOCKER_HOST": str(podman), **(of_right or {})}
         home.start(join, "right.log", home.behind_router("right"), **settings)
         for name in ("left", "right"):
             home.wait_state(name, "ready")

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.shell_words import pieces
 
 _PIECE: Final = re.compile(
-    r"""(?P<gap>[ \t\r\n]+)|'(?P<single>[^']*)'|"(?P<double>(?:[^"\\]++|\\.)*+)"|(?P<end>[;&|<>])"""
+    r"""(?P<gap>[ \t\r\n]+)|'(?P<single>[^']*)'|"(?P<double>(?:[^"\\]++|\\.)*+)"|(?P<end>[;&|<>]{1,2})"""
     r"""|(?P<plain>(?:[^ \t\r\n'"\\;&|<>`$]++|\\.|\$\((?:[^)\\]++|\\.)*+\)|\$)++)|(?P<tick>`)|(?P<open>.)""",
     re.DOTALL,
 )
@@ -38,7 +38,7 @@ def split(command: str) -> Words:
         is_in_ticks ^= kind == "tick"
         if kind == "end" and not is_in_ticks:
             end = piece[0]
-            if end == ">" and is_in_word and "0" <= "".join(words[-1])[:1] <= "9":  # as in 2>&1
+            if end[0] == ">" and is_in_word and "0" <= "".join(words[-1])[:1] <= "9":  # as in 2>&1
                 words.pop()
             break
         if kind == "gap" and not is_in_ticks:

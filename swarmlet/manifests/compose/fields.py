@@ -33,6 +33,7 @@ class ProjectContext(NamedTuple):
         budget: Counts what the services grow to.
         privileged: Whether services get the access to their host that they ask for.
         without: The keys whose refused values are left out.
+        privileged_too: The services that are privileged for the host's network or devices alone.
     """
 
     variables: Mapping[str, str]
@@ -46,6 +47,7 @@ class ProjectContext(NamedTuple):
     budget: Budget
     privileged: bool = False
     without: Collection[str] = ()
+    privileged_too: Collection[str] = ()
 
 
 class Ask(NamedTuple):

@@ -45,8 +45,11 @@ class Asked(NamedTuple):
         return next((one for one in mounts if mount_of(one).source == ENGINE_SOCKET), None)
 
 
-def asked_of_host(keys: Mapping[str, Value]) -> Asked:
-    """Split the keys of a service, whose variables are filled in. One that needs no privilege keeps all."""
+def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked | None:
+    """Split the keys of a service, whose variables are filled in; ``None`` if it needs no privilege.
+
+    With ``always`` it is privileged in any case, and gets the devices that it names by their paths.
+    """
     rest, lost = dict(keys), list[Fault]()
     mounts = [mount_of(entry) for entry in items_of(keys.get("volumes"))]
     of_host = [mount for mount in mounts if mount.is_path and is_of_host(mount.source)]
@@ -60,14 +63,15 @@ def asked_of_host(keys: Mapping[str, Value]) -> Asked:
     options = [one for one in options if not re.match(_SECCOMP_FILE, text_of(one))]
     added = _capabilities(rest.pop("cap_add", None))
     needs_privileges = (
-        of_host
+        always
+        or of_host
         or shared
         or keys.keys() & {"privileged", "device_cgroup_rules"}
         or any(not text_of(one).startswith("no-new-privileges") for one in options)
         or {*map(text_of, added)} - {*ROOT_CAPABILITIES, *NETWORK_CAPABILITIES}
     )
     if not needs_privileges or re.search(_WATCHTOWER, text_of(keys.get("image"))):
-        return Asked(dict(keys), {}, [])
+        return None
     lists = {
         "mounts": [*map(_host_mount, of_host)],
         "namespaces": shared,
@@ -76,7 +80,7 @@ def asked_of_host(keys: Mapping[str, Value]) -> Asked:
         "cap_drop": _capabilities(rest.pop("cap_drop", None)),
         "device_cgroup_rules": items_of(rest.pop("device_cgroup_rules", None)),
         "group_add": items_of(rest.pop("group_add", None)),
-        "devices": _renamed_devices(rest) if "privileged" in keys else [],
+        "devices": _devices(rest, has_all="privileged" in keys) if always or "privileged" in keys else [],
     }
     host = {name: entries[0]._replace(content=entries) for name, entries in lists.items() if entries}
     if privileged := rest.pop("privileged", None):
@@ -87,15 +91,15 @@ def asked_of_host(keys: Mapping[str, Value]) -> Asked:
         )
     if network := [one for one in added if text_of(one) in NETWORK_CAPABILITIES]:
         rest["cap_add"] = keys["cap_add"]._replace(content=network)  # it may change its routes
-    return Asked(rest, host, lost)
+    return Asked(rest, host, lost) if host or always else None
 
 
 def _capabilities(value: Value | None) -> list[Value]:
     return [entry._replace(content=capability_name(text_of(entry))) for entry in items_of(value)]
 
 
-def _renamed_devices(keys: dict[str, Value]) -> list[Value]:
-    """Take the paths out of ``devices``, since ``privileged`` brings them all; return renamed ones."""
+def _devices(keys: dict[str, Value], *, has_all: bool) -> list[Value]:
+    """Take the paths out of ``devices``, and return them; only renamed ones if the container has all."""
     entries = [(entry, device_of(entry) or "") for entry in items_of(keys.get("devices"))]
     if others := [entry for entry, device in entries if not device.startswith("/")]:
         keys["devices"] = keys["devices"]._replace(content=others)
@@ -104,7 +108,7 @@ def _renamed_devices(keys: dict[str, Value]) -> list[Value]:
     return [
         entry._replace(content=one)
         for entry, one in entries
-        if one.startswith("/") and one.count(":") == 1 and ":/" in one
+        if one.startswith("/") and (":/" in one or not has_all) and one.count(":") == one.count(":/")
     ]
 
 

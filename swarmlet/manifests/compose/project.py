@@ -153,7 +153,16 @@ class Project:
     # ---- all of it
 
     def converted(self) -> to_deploy_file.Converted:
-        """Return the deploy file that the project stands for."""
+        """Return the deploy file that the project stands for.
+
+        Where one service is privileged, the others need no further permission for the host's network or its
+        devices: the app has root there anyway. Those that lack such a permission become privileged too.
+        """
+        converted = self._converted()
+        lacking = refusals.services_with(self.root, [*self.asks, *self.unlent], self.options.without)
+        return self._converted(lacking) if lacking and converted.is_privileged else converted
+
+    def _converted(self, privileged_too: Collection[str] = ()) -> to_deploy_file.Converted:
         lost, faults = list[Fault](), [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = self._environment.get("COMPOSE_PROJECT_NAME", PurePath(self._folder.absolute(".")).name)
@@ -166,6 +175,7 @@ class Project:
             paths=self._places,
             taken=self._taken,
             privileged=self._is_privileged,
+            privileged_too=privileged_too,
             tasks=self._tasks,
             without=self.options.without,
         )

@@ -40,6 +40,17 @@ def unknown_names(root: Value, without: Collection[str]) -> list[str]:
     return sorted({*without} - {*_OPTIONAL, *keys, *services, *map(to_node_name, services)})
 
 
+def services_with(root: Value, faults: Iterable[Fault], without: Collection[str]) -> frozenset[str]:
+    """Return the services that have one of some faults in a key that the option ``without`` does not name."""
+    places = _places(faults)
+    return frozenset(
+        name
+        for name, service in (parts_of(parts_of(root).get("services")) if places else {}).items()
+        for key, value in parts_of(service).items()
+        if key not in without and not places.isdisjoint(_places_in(value))
+    )
+
+
 def _helpers(services: Mapping[str, Value], places: AbstractSet[_Place]) -> list[str]:
     """Return the services that are refused the engine's socket and serve no visitors, unless all do that.
 

@@ -95,6 +95,7 @@ class Service(Placement):
         self._name = name
         self._scratch_sizes: list[float] = []
         self._is_privileged, self._without = context.privileged, context.without
+        self._is_privileged_too = name in context.privileged_too
         #: Its entry of ``volumes`` with the engine's socket, if it gets that.
         self.socket: Value | None = None
         #: Further names under which services find each other, by service.
@@ -160,7 +161,7 @@ class Service(Placement):
 
     def _with_host_access(self, keys: dict[str, Value]) -> dict[str, Value]:
         """Take what a privileged service asks of its host; return the other keys."""
-        if self._is_privileged and (asked := asked_of_host(keys)).host:
+        if self._is_privileged and (asked := asked_of_host(keys, always=self._is_privileged_too)):
             self._part("container", self._where, host=self._where._replace(content=asked.host))
             self._lost += asked.lost
             self.socket = asked.socket

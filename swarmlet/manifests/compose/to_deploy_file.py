@@ -57,6 +57,12 @@ class Converted(NamedTuple):
     unquoted: Mapping[str, tuple[str, ...]] = MappingProxyType({})
     implied: Mapping[str, tuple[Domain, ...]] = MappingProxyType({})
 
+    @property
+    def is_privileged(self) -> bool:
+        """Whether one of its workloads is privileged."""
+        workloads = parts_of(parts_of(self.root).get("workloads")).values()
+        return any("host" in parts_of(parts_of(one).get("container")) for one in workloads)
+
 
 def is_compose(root: Value) -> bool:
     """Return whether a file is one of Compose."""
@@ -74,6 +80,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     paths: Paths = NO_PATHS,
     taken: Callable[[str], Taken] = lambda _app: {},
     privileged: Callable[[str], bool] = lambda _app: False,
+    privileged_too: Collection[str] = (),
     without: Collection[str] = (),
     tasks: Callable[[str], Collection[str]] = lambda _app: (),
 ) -> Converted:
@@ -88,6 +95,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         paths: The paths of this machine.
         taken: Returns the published ports that other applications than the named one have.
         privileged: Returns whether the named application gets the access to its host that it asks for.
+        privileged_too: As in ``ProjectContext``.
         without: The keys whose refused values are left out, and the services that are.
         tasks: Returns the workloads of the named application that are deployed as tasks.
 
@@ -122,6 +130,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         budget,
         any(KEYS & parts_of(service).keys() for service in running.values()) and privileged(text_of(app)),
         without,
+        privileged_too,
     )
     ending = set(_awaited(services, "service_completed_successfully"))
     readers = {name: Service(name, value, context, ends=name in ending) for name, value in running.items()}

@@ -95,7 +95,8 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     home.stratoswarm_ok(*backup, str(tmp_path / file))
     subprocess.run(printed(kept.stderr, "sudo tar")[1:], cwd=tmp_path, check=True)
     assert (tmp_path / "srv/tv/config").stat().st_uid == 1000
-    home.stratoswarm_ok("deploy", tv, "--use-shared")
+    switched = home.stratoswarm("deploy", tv, "--use-shared")
+    assert (switched.returncode, "stays in the volume" in switched.stderr) == (0, True), switched.stderr
     says(home, "tv", "found tv\n")
     assert (tmp_path / "srv/tv/config/log").read_text() == "tv\ntv\n"
     assert "unchanged" in home.stratoswarm_ok("deploy", tv)
@@ -132,6 +133,7 @@ def test_a_privileged_app_needs_the_owner_and_the_flag_and_gets_what_compose_giv
         "some": "cap_add: [SYS_ADMIN], cap_drop: [MKNOD], security_opt: ['seccomp:unconfined']",
         "beside": "pid: host, ipc: host, group_add: [77], volumes: ['/proc:/host:ro']",
         "socket": "volumes: ['/var/run/docker.sock:/var/run/docker.sock']",
+        "radio": "network_mode: host, devices: ['/dev/zero:/dev/ttyUSB0']",
     }
     usual = f'image: "{image}", command: [sh, -c, "{STAY}"], restart: always'
     folder = project(home, name, "".join(f"  {one}: {{{usual}, {keys}}}\n" for one, keys in asks.items()))

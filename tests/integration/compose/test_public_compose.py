@@ -1,8 +1,8 @@
 """``make proof ONLY=compose CASES=DIR``: published Compose files, each after a plain ``stratoswarm up``.
 
-``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). A need
-``never:...`` is one that only a privileged workload gets. The containers are compared with those of Docker
-Compose too. ``STRATOSWARM`` names another program than that of the checkout.
+``DIR`` has a folder for each project, and ``needs.tsv`` with its name and its needs (``needs.py``). The
+containers are compared with those of Docker Compose too.
+``STRATOSWARM`` names another program than that of the checkout.
 """
 
 from __future__ import annotations
@@ -28,8 +28,9 @@ from tests.integration.needs import Application
 CASES = os.environ.get("CASES", "")
 _LINES = Path(CASES, "needs.tsv").read_text().splitlines() if CASES else []
 NEEDS = {name: needs for name, *needs in (line.split() for line in _LINES if line[:1].isalnum())}
-WORKS, STEP, REFUSED, WARNED, BROKEN = VERDICTS = (
-    "works", "with one printed step", "refused", "taken, and warned of what is broken", "taken and broken",
+WORKS, STEP, STEPS, REFUSED, WARNED, BROKEN = VERDICTS = (
+    "works", "with one printed step", "with several printed steps", "refused",
+    "taken, and warned of what is broken", "taken and broken",
 )  # fmt: skip
 #: The warning that tells of a need which is not met.
 WARNINGS = {"clientip": Difference.MAIL.text, "device": "lent by no node"}
@@ -96,16 +97,18 @@ class Owner:
             "deploy", str(self._folder), "--detach", *options, *self._options, timeout_s=300
         )
 
-    def follow(self, answer: str, *, needs_device: bool, needs_host: bool) -> None:
-        """Take the steps of one answer."""
+    def follow(self, answer: str, *, needs_device: bool) -> None:
+        """Take the first way that an answer names, or else all of its steps."""
+        if way := re.search(r"next: to give it this access.* swarmlet privileged on .*?(  Or:|$)", answer):
+            self._on_node("privileged", "on")
+            self._options = ["--privileged"]
+            self.without = [key for keys in re.findall(r"--without (\S+)", way[0]) for key in keys.split(",")]
+            self.steps.append(" ".join(["--privileged", *(f"without {key}" for key in self.without)]))
+            return
         for command in sorted(set(re.findall(r"stratoswarm (nodes grant \S+ --allow [\w,-]+)", answer))):
             self._world.stratoswarm_ok(*command.split())
             self.steps.append(command)
         keys = re.findall(r"--without (\S+)  (?:leaves out what|once)", answer)
-        if needs_host and "swarmlet privileged on" in answer:
-            self._on_node("privileged", "on")
-            keys, self._options = [], ["--privileged"]
-            self.steps.append("--privileged")
         if needs_device and (setting := re.search(r"add (\S+) to SWARM_DEVICES", answer)):
             self._up(SWARM_DEVICES=setting[1])
             self.steps.append(setting[0])
@@ -148,9 +151,9 @@ def test_a_published_file_is_not_broken_in_silence(
     with stand_ins.devices(services if "device" in needs else {}):
         owner = Owner(world, folder)
         first = done = owner.deploy()
-        unmet, needs_host = [], any(need.startswith("never:") for need in needs)
+        unmet = []
         if first.returncode:
-            owner.follow(first.stderr, needs_device="device" in needs, needs_host=needs_host)
+            owner.follow(first.stderr, needs_device="device" in needs)
             done = owner.deploy()
         if not done.returncode:
             replaced = re.findall(r"services\.(\S+) is left out, with its ports", done.stderr)
@@ -165,7 +168,7 @@ def test_a_published_file_is_not_broken_in_silence(
     if done.returncode:
         verdicts[case] = REFUSED
     elif not unmet:
-        verdicts[case] = STEP if owner.steps else WORKS
+        verdicts[case] = (WORKS, STEP, STEPS)[min(len(owner.steps), 2)]
     elif all(WARNINGS.get(need.split()[0], "\0") in first.stderr for need in unmet):
         verdicts[case] = WARNED
     print(f"\n{case}: {verdicts[case]}", *owner.steps, *unmet, sep="\n    ")

@@ -1,12 +1,16 @@
-"""A privileged container on Docker and on Podman, and its socket after a restart of the engine."""
+"""A privileged container on Docker and Podman, its socket after a restart of the engine, and an operator."""
 
 from __future__ import annotations
+
+import json
 
 import pytest
 
 from tests.integration import own_engines as own
 from tests.integration.harness import eventually
 from tests.integration.home import Home
+from tests.integration.kubectl import Kubectl, program
+from tests.integration.two_engines import two_engines
 
 pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(240)]
 
@@ -37,4 +41,35 @@ def test_a_privileged_container_has_the_socket_of_its_engine_also_after_a_restar
         if kind == "dockerd":  # its containers outlive it
             own.restart_dockerd(cell, bridges=True)
             eventually(has_present_socket, "a container with the new socket", 60)
+        home.stratoswarm_ok("stop", "--app", "home")
+
+
+def test_a_rootless_engine_runs_it_with_a_warning_and_kubectl_lets_no_operator_in(tmp_path) -> None:
+    kubectl = program("KUBECTL_NEW")
+    with two_engines(tmp_path, STRATOSWARM_API="127.0.0.1", of_right={"SWARM_PRIVILEGED": "true"}) as home:
+        usual = {"image": home.image, "command": ["sleep", "9999"], "stop_grace_period": "0s"}
+        usual |= {"restart": "always", "expose": [80]}
+        app = {"name": "home", "services": {"hub": usual | {"privileged": True}, "broker": usual}}
+        assert "only the rights of its user" in home.deploy(app, "--privileged")
+        config, rights = tmp_path / "olga.kubeconfig", ("--role", "operator", "--exec")
+        home.stratoswarm_ok("kubeconfig", "--file", str(config), "--user", "olga", *rights)
+        olga = Kubectl(kubectl, config, host=home.desk)
+
+        container = {"name": "added", "image": home.image}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "added"}}
+        pod["spec"] = {"containers": [container]}
+        ways = ["apply -f -", f"create deployment added --image {home.image}"]
+        for name in ("hub", "broker"):
+            ways += [
+                f"exec {name}-0 -- id",
+                f"cp {name}-0:/etc/passwd {tmp_path}/copy",
+                f"set image deploy/{name} {name}=other",
+                f"set env deploy/{name} LD_PRELOAD=/data/own.so",
+                f"scale deploy/{name} --replicas 2",
+                f"expose deploy/{name} --port 80 --name {name}-open",
+            ]
+        answers = {way: olga.run("-n", "home", *way.split(), stdin=json.dumps(pod)) for way in ways}
+        assert {way: done.stderr for way, done in answers.items() if "SWL-554" not in done.stderr} == {}
+        olga("-n", "home", "logs", "hub-0")
+        olga("-n", "home", "rollout", "restart", "deploy/hub")
         home.stratoswarm_ok("stop", "--app", "home")

@@ -23,7 +23,7 @@ from swarmlet.tokens.durations import length_of_time
 
 #: Failures that say that the coordinator does not answer.
 _AWAY = frozenset({Code.COORDINATOR_NOT_RUNNING, Code.COORDINATOR_AWAY})
-_GONE = "is no longer in the file and keeps running; to stop it, add --prune"
+_GONE = "is left out or no longer in the file, and keeps running; to stop it, add --prune"
 
 
 def add_deploy(parser: Parser) -> None:

@@ -179,7 +179,7 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
-    warnings += tuple(host_warnings(cluster, diffs))
+    warnings += tuple(host_warnings(cluster, request.app, diffs))
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])

@@ -31,8 +31,9 @@ def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[Workl
             raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
 
 
-def host_warnings(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[str]:
+def host_warnings(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> Iterator[str]:
     """Yield where a folder replaces a volume, ports open for IPv6, and privileges have no effect."""
+    earlier = {row.spec.name: row for row in oldest_first(cluster, app)} if app else {}  # also stopped ones
     for change, spec, row, _ in diffs:
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
         if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
@@ -41,7 +42,8 @@ def host_warnings(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterato
                 f" the address 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
-        for volume in row.spec.volumes if row else ():
+        before = row or earlier.get(spec.name)
+        for volume in before.spec.volumes if before and not before.rollout.dropped else ():
             if folder := folders.get(from_root(volume.path)):
                 yield (
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.errors import SwarmletError
+from swarmlet.model.workload import privileges_of
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.fakes.api import FakeApi
 from tests.fakes.deploy_line import requests_of
@@ -191,6 +192,21 @@ services:
     )
     write(folder, compose__yaml="services: {boss: {privileged: true}}")
     assert "it has neither image" in refused("--without", "privileged")
+
+
+def test_a_privileged_app_needs_no_further_permission_for_the_network_of_its_host(folder: Path) -> None:
+    others = "matter: {image: m, network_mode: host}, vpn: {image: v, cap_add: [NET_ADMIN]}, web: {image: w}"
+    write(folder, compose__yaml=f"services: {{hub: {{image: h, privileged: true}}, {others}}}")
+    assert "\nto give it this access" in refused()
+    privileges = {name: privileges_of(one) for name, one in asked("--privileged").items()}
+    assert privileges == {
+        "hub": ("privileged",), "matter": ("network_mode: host",), "vpn": ("cap_add: NET_ADMIN",), "web": (),
+    }  # fmt: skip
+    assert privileges_of(asked("--privileged", "--without", "network_mode")["matter"]) == ()
+
+    write(folder, compose__yaml=f"services: {{{others}}}")
+    assert "privileged" not in refused()
+    assert "--allow host-network" in refused("--privileged")
 
 
 def test_a_mistake_is_no_reason_to_leave_something_out(folder: Path) -> None:
