@@ -77,18 +77,21 @@ class ContainerAddresses:
     ) -> None:
         """Add its names to the request for a container; programs listen at their own ones."""
         spec, hostname = assignment.spec, body.get("Hostname", "")
-        names = self._application(member.app).names(member, is_together=bool(spec.together))
         hosts = body["HostConfig"].setdefault("ExtraHosts", [])
         for route in self._parts.table.routes_of(member) if address else ():
-            replica = route.backends[0].replica if is_own(route, member.workload_id) else -1
-            if replica == assignment.replica:  # the first line with its host name is what  hostname -f  says
-                hosts += [f"{name} {hostname}:{address}" for name in route.names if name.endswith(".local")][
-                    :1
-                ]
-            if replica == assignment.replica or route.service == spec.name:
-                names |= dict.fromkeys(names.keys() & route.spelled_names, str(address))
-        given = {hostname.lower(), *_given_names(spec)}
+            if _is_of_replica(route, assignment):  # the first line with its host name answers  hostname -f
+                full_names = [name for name in route.names if name.endswith(".local")]
+                hosts += (f"{name} {hostname}:{address}" for name in full_names[:1])
+        given, names = {hostname.lower(), *_given_names(spec)}, self._names(member, assignment, address)
         hosts += (f"{host}:{at}" for host, at in names.items() if host.lower() not in given)
+
+    def _names(self, member: Member, assignment: Assignment, address: str | None) -> dict[str, str]:
+        """Return the host names of a container; its own lead to its ``address``, also if they come late."""
+        names = self._application(member.app).names(member, is_together=bool(assignment.spec.together))
+        for route in self._parts.table.routes_of(member) if address else ():
+            if _is_of_replica(route, assignment) or route.service == assignment.spec.name:
+                names |= dict.fromkeys(names.keys() & route.spelled_names, str(address))
+        return names
 
     def add_variables(self, member: Member, body: dict[str, Any]) -> None:
         """Add the variables of Services to the request for a container, but for those that it has."""
@@ -104,10 +107,10 @@ class ContainerAddresses:
         """Return the subnet of an application's network, if it has one with service addresses."""
         return self._applications[app].subnet if app in self._applications else ""
 
-    def follow(self, running: Iterable[tuple[Member, WorkloadSpec, Run, bool]]) -> None:
+    def follow(self, running: Iterable[tuple[Member, Assignment, Run, bool]]) -> None:
         """Follow the table for the running containers; the last value says whether one runs for long."""
         table, callers = self._parts.table, defaultdict[str, dict[str, set[str]]](dict)
-        for member, spec, run, lasts in running:
+        for member, assignment, run, lasts in running:
             view, application = self.view(run), self._application(member.app)
             routes = table.routes_of(member)
             view.look(
@@ -117,9 +120,9 @@ class ContainerAddresses:
                 view.external_names.update(name for one in routes if one.external for name in one.names)
                 callers[member.app].setdefault(address, set()).add(member.workload_id)
                 application.follow()
-                names = application.names(member, is_together=bool(spec.together))
+                names = self._names(member, assignment, address)
                 # A name moves when its network is created again with another subnet.
-                given = _given_names(spec)
+                given = _given_names(assignment.spec)
                 ours = (name for name in names if name.lower() not in given)
                 view.write_names(names, {*application.addresses.values(), *ours})
         for app, application in self._applications.items():
@@ -249,6 +252,10 @@ class ContainerAddresses:
         finally:
             self._leaving.discard(app)
             self._parts.changed()
+
+
+def _is_of_replica(route: Route, assignment: Assignment) -> bool:
+    return is_own(route, assignment.workload_id) and route.backends[0].replica == assignment.replica
 
 
 def _given_names(spec: WorkloadSpec) -> set[str]:

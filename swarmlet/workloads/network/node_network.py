@@ -240,7 +240,7 @@ class NodeNetwork:
         containers = [
             (
                 member,
-                one.assignment.spec,
+                one.assignment,
                 run,
                 not one.step and (member.serves or not ends_by_itself(one.assignment.spec)),
             )
