@@ -189,6 +189,9 @@ class _Target:
         plan = RestorePlan(name=transfer, nodes=dict.fromkeys(trees.values(), node))
         transfers.send_volumes(self.api, self.reporter, plan, sources_of(self.backup, trees))
 
+    async def wait_for_check(self) -> None:
+        pass  # a file of this machine is checked first
+
     async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
         for name, digest in images.items():
             self.api.images.push(ImageRequest(name=name, digest=digest))

@@ -274,11 +274,15 @@ BackupPart = SummaryPart | UploadPart | VolumesPart
 
 
 class BackupPartTarget(StreamTarget, frozen=True, tag="backup-part"):
-    """The sender of a part of a backup, which is named as in :class:`FetchTarget` and checked first."""
+    """The sender of a part of a backup, which is named as in :class:`FetchTarget` and checked first.
+
+    With ``early`` its checksum is not waited for: the coordinator asks for that in another stream.
+    """
 
     name: str
     folder: str
     part: BackupPart
+    early: bool = False
 
 
 class ProgressTarget(StreamTarget, frozen=True, tag="progress"):

@@ -149,11 +149,12 @@ def _essence(entry: Entry) -> tuple[object, ...]:
 
 
 class Archive(NamedTuple):
-    """An open backup that was found whole; ``offsets`` has the place of each tree in the file."""
+    """An open backup; ``offsets`` has the place of each tree in the file, and ``last`` has the checksum."""
 
     file: IO[bytes]
     manifest: Manifest
     offsets: dict[str, int]
+    last: Member
 
     def items(self, tree: str) -> Iterator[Item]:
         """Yield the entries of a tree."""
@@ -187,6 +188,13 @@ def check_archive(
         SwarmletError: ``SWL-573``: it is no backup, cut off or altered; ``SWL-574``: its format is newer.
         OSError: It cannot be read.
     """
+    backup = open_archive(file, path)
+    check_content(backup, path, on_progress)
+    return backup
+
+
+def open_archive(file: IO[bytes], path: str) -> Archive:
+    """Check all of a backup but the content of its files; raise as :func:`check_archive`."""
     start = portable.read_at(file.fileno(), 8, 0)
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
@@ -196,13 +204,18 @@ def check_archive(
         offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
     except DamagedError:
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is cut off or damaged") from None
+    if len(offsets) != len(manifest.trees):
+        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="a volume that it names is not in it")
+    return Archive(file, manifest, offsets, last)
+
+
+def check_content(backup: Archive, path: str, on_progress: Callable[[int, int], None]) -> None:
+    """Compare an open backup with its checksum; else as :func:`check_archive`."""
+    file, last = backup.file, backup.last
     expected = portable.read_at(file.fileno(), 64, last.content_offset)
     rest = portable.read_at(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
     if _sha256(file, last.offset, on_progress).encode() != expected or rest.strip(b"\0"):
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
-    if len(offsets) != len(manifest.trees):
-        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="a volume that it names is not in it")
-    return Archive(file, manifest, offsets)
 
 
 def read_manifest(file: int, path: str) -> tuple[Manifest, int]:

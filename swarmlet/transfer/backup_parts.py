@@ -1,4 +1,4 @@
-"""Sends the parts of a checked backup that a restore asks for: its summary, an upload, or some volumes."""
+"""Sends the parts of a backup that a restore asks for: its summary, an upload, or some volumes."""
 
 from __future__ import annotations
 
@@ -69,8 +69,14 @@ def upload_of(backup: Archive, digest: str, offset: int = 0) -> Iterator[bytes]:
 
 def sources_of(backup: Archive, names: Mapping[str, str]) -> list[Source]:
     """Return some volumes of a backup, each as the tree that ``names`` has for it."""
+    origin = f"{backup.manifest.name} {backup.manifest.made_ms}"
     return [
-        Source(Tree(names[tree.name], tree.in_engine, tree.held), tree.size, partial(backup.items, tree.name))
+        Source(
+            Tree(names[tree.name], tree.in_engine, tree.held),
+            tree.size,
+            partial(backup.items, tree.name),
+            f"{origin} {tree.name}",
+        )
         for tree in backup.manifest.trees
         if tree.name in names
     ]

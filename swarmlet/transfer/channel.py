@@ -61,7 +61,7 @@ class Channel:
         self._is_readable = portable.readiness(connection)
         self._is_aborted = False
 
-    def send(self, data: bytes) -> None:
+    def send(self, data: bytes | bytearray) -> None:
         """Send packed messages.
 
         Raises:

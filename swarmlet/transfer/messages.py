@@ -10,6 +10,7 @@ from __future__ import annotations
 import bisect
 import enum
 import struct
+import zlib
 from collections.abc import Iterator
 from typing import Final
 
@@ -21,6 +22,7 @@ from swarmlet.model.digest import sha256
 CHUNK: Final = 256 * 1024
 #: Bytes of a chunk's digest.
 DIGEST: Final = 16
+_LABEL: Final = b"\0crc"
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -37,11 +39,13 @@ class Offer(Message, frozen=True, tag="offer"):
 class Have(Message, frozen=True, tag="have"):
     """The digests of the chunks that the receiver has, sorted and joined.
 
-    A receiver of 0.2.0 is not ``exact``: it knows no holes, attributes, sockets or devices.
+    A receiver of 0.2.0 is not ``exact``: it knows no holes, attributes, sockets or devices. One that
+    ``takes_labels`` knows those of :func:`label_of` in the place of digests.
     """
 
     digests: bytes
     exact: bool = False
+    takes_labels: bool = False
 
     def __contains__(self, digest: bytes) -> bool:
         index = bisect.bisect_left(range(len(self.digests) // DIGEST), digest, key=self._digest)
@@ -149,12 +153,38 @@ AnyMessage = Offer | Have | Chunk | Tree | Entry | Done | Stored | Failed
 LENGTH: Final = struct.Struct(">I")
 #: The longest message: the digests of a terabyte.
 MOST_BYTES: Final = 64 * 1024 * 1024
+_ENCODER: Final = msgspec.msgpack.Encoder()
 
 
 def packed(message: Message) -> bytes:
     """Return a message behind its length."""
     data = msgspec.msgpack.encode(message)
     return LENGTH.pack(len(data)) + data
+
+
+def pack_into(buffer: bytearray, message: Message) -> None:
+    """Make a buffer hold a message behind its length, so that many large ones need no new memory."""
+    _ENCODER.encode_into(message, buffer, LENGTH.size)
+    LENGTH.pack_into(buffer, 0, len(buffer) - LENGTH.size)
+
+
+def label_of(place: str, data: bytes) -> bytes:
+    """Return a name for the chunk at a place in a backup, which never changes.
+
+    It has the size of a digest, and ends with a CRC-32 against damage on the receiver's disk. That is ten
+    times as fast as SHA-256 on a processor without instructions for it, such as a Raspberry Pi 4's.
+    """
+    return _LABEL + sha256(place.encode()).digest()[:8] + zlib.crc32(data).to_bytes(4)
+
+
+def is_label(name: bytes) -> bool:
+    """Return whether the name of a chunk looks like one of :func:`label_of`."""
+    return name.startswith(_LABEL)
+
+
+def is_named(data: bytes, name: bytes) -> bool:
+    """Return whether a chunk is the one with a digest or a label."""
+    return (is_label(name) and name.endswith(zlib.crc32(data).to_bytes(4))) or digest_of(data) == name
 
 
 def digest_of(data: bytes) -> bytes:

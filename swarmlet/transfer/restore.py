@@ -1,4 +1,4 @@
-"""Restores an application from a checked backup. The command, the library and the dashboard all end here.
+"""Restores an application from a backup. The command, the library and the dashboard all end here.
 
 It runs where the backup can be reached: in the client for a file there, else in the coordinator.
 """
@@ -55,6 +55,9 @@ class Target(Protocol):
     async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:
         """Send trees of the backup to a node, each under the name that ``trees`` has for it."""
 
+    async def wait_for_check(self) -> None:
+        """Return when the backup was found whole; its check may run while it is sent."""
+
     async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
         """Name the images, put the volumes in place and deploy. Nothing has changed before this step."""
 
@@ -80,7 +83,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     choice = restore_choices.choose(manifest, described, options)
     for sentence in differences_of_copy(described.deployment) if choice.is_copy else ():
         target.say(sentence)
-    target.say(f"{summary.file} is whole: {manifest.name} as of {instant(manifest.made_ms // 1000)}")
+    target.say(f"{summary.file} has {manifest.name} as of {instant(manifest.made_ms // 1000)}")
     sizes = {tree.name: tree.size for tree in described.volumes}
     request, plan = await _planned(
         target, choice, partial(restore_choices.advice, summary.file, options, sizes)
@@ -90,12 +93,15 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     on_nodes = _announce(target, plan, choice, sizes)
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
+    if not options.dry_run:
+        for digest, size in summary.uploads.items():
+            await target.upload(digest, size)
+        for node, trees in on_nodes.items():
+            await target.send(node, plan.name, trees)
+    await target.wait_for_check()
+    target.say(f"{summary.file} is whole")
     if options.dry_run:
         return restored
-    for digest, size in summary.uploads.items():
-        await target.upload(digest, size)
-    for node, trees in on_nodes.items():
-        await target.send(node, plan.name, trees)
     return restored._replace(changes=await target.finish(replace(request, nodes=plan.nodes), images))
 
 

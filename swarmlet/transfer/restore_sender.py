@@ -13,11 +13,15 @@ from swarmlet.transfer.tree_reader import Item
 
 
 class Source(NamedTuple):
-    """A volume of a restore: its tree, about its bytes, and a function that reads its entries."""
+    """A volume of a restore: its tree, about its bytes, and a function that reads its entries.
+
+    ``origin`` tells one that comes from a backup from all others.
+    """
 
     tree: Tree
     size: int
     items: Callable[[], Iterable[Item]]
+    origin: str = ""
 
 
 def send_sources(
@@ -38,5 +42,5 @@ def send_sources(
         if ahead:
             sender.send_ahead(source.items())
         else:
-            sender.send_tree(source.tree, source.items())
+            sender.send_tree(source.tree, source.items(), source.origin)
     sender.finish(whole=not ahead)

@@ -21,6 +21,8 @@ from swarmlet.transfer.messages import (
     Stored,
     Tree,
     digest_of,
+    label_of,
+    pack_into,
     packed,
     split,
 )
@@ -49,9 +51,11 @@ class Sender:
         self._channel = channel
         self._source = source
         self._known = {} if known is None else known
-        self._write: Callable[[bytes], object] = channel.send
+        self._write: Callable[[bytes | bytearray], object] = channel.send
         self._have = Have(b"")
-        self._last = b""
+        self._last, self._buffer = b"", bytearray()
+        #: The tree of a backup that is being sent, if it is one.
+        self._origin = ""
         #: Bytes of content that were sent in this pass.
         self.sent = 0
         #: Bytes of content that were read in all passes.
@@ -68,8 +72,9 @@ class Sender:
         for item in self._known_to_receiver(items):
             self._send_content(item)
 
-    def send_tree(self, tree: Tree, items: Iterable[Item]) -> None:
-        """Send a tree with its content."""
+    def send_tree(self, tree: Tree, items: Iterable[Item], origin: str = "") -> None:
+        """Send a tree with its content; ``origin`` names one that never changes, which needs no hashing."""
+        self._origin = origin if self._have.takes_labels else ""
         self._write(packed(tree))
         for item in self._known_to_receiver(items):
             self._write(packed(replace(item.entry, chunks=self._send_content(item))))
@@ -113,14 +118,20 @@ class Sender:
 
     def _send_chunk(self, data: bytes) -> bytes:
         self._channel.check()
-        digest = digest_of(data)
+        is_labelled = self._origin and not _is_zeros(data)  # receivers know zeros by their digest
+        digest = label_of(f"{self._origin} {self.read}", data) if is_labelled else digest_of(data)
         if digest != self._last and digest not in self._have:  # equal neighbours are zeros, mostly
-            self._write(packed(Chunk(data, digest)))
+            pack_into(self._buffer, Chunk(data, digest))
+            self._write(self._buffer)
             self.sent += len(data)
         self._last = digest
         self.read += len(data)
         self._on_read(self.read)
         return digest
+
+
+def _is_zeros(data: bytes) -> bool:
+    return len(data) == CHUNK and not any(data[:64]) and data.count(0) == CHUNK
 
 
 def _for_older_receiver(items: Iterable[Item]) -> Iterator[Item]:

@@ -19,7 +19,7 @@ from swarmlet.system import portable
 from swarmlet.system.private_files import release_pages
 from swarmlet.transfer.channel import read_message
 from swarmlet.transfer.holes import data_size
-from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, split
+from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, is_label, is_named, split
 
 #: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
 _SEGMENT_BYTES: Final = 16 * 1024 * 1024
@@ -111,6 +111,9 @@ class Staging:
         #: The place of each chunk's head: its segment times 2**32, plus its offset there.
         self._places: dict[bytes, int] = {}
         self._writing: IO[bytes] | None = None
+        #: Whether the chunks are those of a restore. They are not forced to the disk, and go after their
+        #: use: as far as memory allows, the disk then writes the data only once.
+        self._is_restore = False
         #: Bytes of all chunks.
         self.size = 0
         #: Further chunks, which need not be sent.
@@ -167,7 +170,7 @@ class Staging:
 
     def have(self) -> Have:
         """Return the digests of all chunks."""
-        return Have(b"".join(sorted({*self._places, *self._in_basis})), exact=True)
+        return Have(b"".join(sorted({*self._places, *self._in_basis})), exact=True, takes_labels=True)
 
     @property
     def _in_basis(self) -> Collection[bytes]:
@@ -185,13 +188,15 @@ class Staging:
         self._places[digest] = self._segments[-1] << 32 | self._writing.tell()
         self._writing.writelines((_HEAD.pack(digest, len(data)), data))
         self.size += len(data)
+        self._is_restore = is_label(digest)
 
     def close(self) -> None:
         """Write the chunks that were added."""
         writing, self._writing = self._writing, None
         if writing is not None:
             with writing:
-                release_pages(writing)
+                if not self._is_restore:
+                    release_pages(writing)
 
     def discard(self) -> None:
         """Delete all files of the directory."""
@@ -232,7 +237,8 @@ class Staging:
                         uses[self._places[digest] >> 32] += 1
                     elif digest not in self._in_basis:
                         raise error(Code.TRANSFER_FAILED, detail="a part of a file is missing")
-        return Contents(self, self._places, uses, frees=self.free < 2 * total + _SEGMENT_BYTES)
+        frees = any(map(is_label, self._places)) or self.free < 2 * total + _SEGMENT_BYTES
+        return Contents(self, self._places, uses, frees=frees)
 
 
 def listing_name(source: str) -> str:
@@ -241,7 +247,7 @@ def listing_name(source: str) -> str:
 
 
 class Contents:
-    """Reads the content of each listed entry once; where room is short, chunks go after their last use."""
+    """Reads the content of each listed entry once; with ``frees`` chunks go after their last use."""
 
     def __init__(
         self, staged: Staging, places: dict[bytes, int], uses: dict[int, int], *, frees: bool
@@ -285,7 +291,7 @@ class Contents:
             data = portable.read_at(
                 file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size
             )
-        if digest_of(data) != digest:
+        if not is_named(data, digest):
             self._staged.delete(f"{segment}{_CHUNKS}")
             raise error(
                 Code.TRANSFER_FAILED,

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import shutil
 import tempfile
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -31,6 +31,7 @@ from swarmlet.link.stream_targets import (
     SummaryPart,
     UploadPart,
 )
+from swarmlet.model.backups import INTERRUPTED
 from swarmlet.model.features import BACKUP_PARTS
 from swarmlet.model.names import is_digest
 from swarmlet.model.records import NodeRecord
@@ -46,14 +47,28 @@ from swarmlet.transfer.threads import in_thread
 
 #: The pieces of an upload that are stored at once, and the most of a summary.
 _AT_ONCE, _MOST_SUMMARY = 32, 4 * MOST_TEXT // CHUNK
-_CHECKS: Final = "checks the backup"
+CHECKS: Final = "checks the backup"
 
 
 class BackupSource(NamedTuple):
-    """A backup that was found whole, and a function that returns the sender of one of its parts."""
+    """A backup, a function that returns the sender of one of its parts, and its check if that still runs."""
 
     summary: Summary
     sender: Callable[[BackupPart], Open]
+    check: asyncio.Future[None] | None = None
+
+    async def unless_damaged(self, work: Awaitable[None]) -> None:
+        """Do some work, but end it as soon as the check fails."""
+        task = asyncio.ensure_future(work)
+        try:
+            if self.check is not None:
+                await asyncio.wait([task, self.check], return_when=asyncio.FIRST_COMPLETED)
+                if self.check.done():
+                    self.check.result()
+            await task
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
 
     async def store_upload(self, steps: Steps, digest: str, size: int) -> None:
         """Store a file or a part of a pushed image, unless the coordinator has it."""
@@ -87,29 +102,48 @@ def unless_down(steps: Steps, node: NodeRecord, target: AnyTarget) -> Open:
 
 
 @contextlib.asynccontextmanager
-async def in_folder(
-    steps: Steps, lender: NodeRecord, wanted: FetchTarget, scratch: Path, job: Job
+async def in_folder(  # noqa: PLR0913 - the parts of a job
+    steps: Steps, lender: NodeRecord, wanted: FetchTarget, scratch: Path, job: Job, *, early: bool
 ) -> AsyncIterator[BackupSource]:
-    """Yield a backup of a lent folder. Its node checks it; that of an older agent is copied here."""
+    """Yield a backup of a lent folder. Its node checks it; that of an older agent is copied here.
+
+    With ``early`` the check goes on during the block, and explains a failure that damage may have caused.
+    """
     if BACKUP_PARTS not in steps.cluster.features.get(lender.node_uid, ()):
         async with _fetched(steps, unless_down(steps, lender, wanted), scratch, job) as source:
             yield source
         return
 
-    def sender(name: str, part: BackupPart) -> Open:
-        return unless_down(steps, lender, BackupPartTarget(name, wanted.folder, part))
+    def sender(name: str, part: BackupPart, *, early: bool = early) -> Open:
+        return unless_down(steps, lender, BackupPartTarget(name, wanted.folder, part, early))
 
-    received: list[bytes] = []
+    async def summary_by(sending: Open) -> Summary:
+        received: list[bytes] = []
 
-    def take(pieces: Iterator[bytes]) -> None:
-        received[:] = islice(pieces, _MOST_SUMMARY)
+        def take(pieces: Iterator[bytes]) -> None:
+            received[:] = islice(pieces, _MOST_SUMMARY)
 
-    job.report(_CHECKS)
+        await node_copy.copy(sending, local_end(partial(receive_bytes, take)), steps.clock, PATIENCE_S)
+        return _decoded(b"".join(received), lender)
+
+    async def check_rest() -> None:
+        if await summary_by(sender(summary.file, SummaryPart(), early=False)) != summary:
+            raise error(Code.TRANSFER_FAILED, detail=f"{summary.file} was replaced during the restore")
+
+    job.report(CHECKS)
     async with steps.watching(lender.node_uid, wanted.name, job.progress):
-        receiver = local_end(partial(receive_bytes, take))
-        await node_copy.copy(sender(wanted.name, SummaryPart()), receiver, steps.clock, PATIENCE_S)
-    summary = _decoded(b"".join(received), lender)
-    yield BackupSource(summary, partial(sender, summary.file))
+        summary = await summary_by(sender(wanted.name, SummaryPart()))
+    check = asyncio.ensure_future(check_rest()) if early else None
+    try:
+        yield BackupSource(summary, partial(sender, summary.file), check)
+    except SwarmletError as failure:
+        if check is not None and failure.code not in {Code.RESTORE_OVER_DATA, *INTERRUPTED}:
+            await check
+        raise
+    finally:
+        if check is not None:
+            check.cancel()
+            await asyncio.gather(check, return_exceptions=True)
 
 
 def _decoded(data: bytes, lender: NodeRecord) -> Summary:
@@ -136,7 +170,7 @@ async def in_file(file: IO[bytes], name: str, job: Job) -> BackupSource:
             )
 
     loop = asyncio.get_running_loop()
-    job.report(_CHECKS)
+    job.report(CHECKS)
     return await in_thread(check)
 
 

@@ -32,6 +32,7 @@ def write(folder: str, target: ArchiveTarget) -> Written:
 class _Checked(NamedTuple):
     backup: Archive
     at_s: float
+    is_whole: bool = False
 
 
 class BackupReader:
@@ -52,14 +53,18 @@ class BackupReader:
         with backup_folder.reading(folder), backup_folder.opened_backup(folder, target.name) as (name, file):
             stamp = _stamp(file)
             known = self._checked.get(stamp)
-            is_old = (
-                known and isinstance(target.part, SummaryPart) and time.monotonic() - known.at_s > _TRUSTED_S
-            )
-            if known is None or is_old:
-                self._checked.pop(stamp, None)
-                known = _Checked(archive.check_archive(file, name, progress), time.monotonic())
-                self._checked = dict([*self._checked.items()][-_MOST_CHECKED:]) | {stamp: known}
-            send_part(known.backup._replace(file=file), name, target.part, channel)
+            is_first = isinstance(target.part, SummaryPart)
+            if known is None or (is_first and time.monotonic() - known.at_s > _TRUSTED_S):
+                known = self._keep(stamp, _Checked(archive.open_archive(file, name), time.monotonic()))
+            backup = known.backup._replace(file=file)
+            if not (known.is_whole or target.early):
+                archive.check_content(backup, name, progress)
+                self._keep(stamp, _Checked(backup, time.monotonic(), is_whole=True))
+            send_part(backup, name, target.part, channel)
+
+    def _keep(self, stamp: tuple[int, ...], checked: _Checked) -> _Checked:
+        self._checked = dict([*self._checked.items()][-_MOST_CHECKED:]) | {stamp: checked}
+        return checked
 
 
 def _stamp(file: IO[bytes]) -> tuple[int, ...]:

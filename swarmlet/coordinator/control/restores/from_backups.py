@@ -71,11 +71,11 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
 
 
 def opened(
-    context: Context, lender: NodeRecord, wanted: FetchTarget, job: Job
+    context: Context, lender: NodeRecord, wanted: FetchTarget, job: Job, *, early: bool = False
 ) -> contextlib.AbstractAsyncContextManager[BackupSource]:
-    """Return a backup of a lent folder for a block, once it was found whole."""
+    """Return a backup of a lent folder for a block; once it was found whole, unless ``early``."""
     parts = context.services.transfers
-    return backup_sources.in_folder(parts.steps, lender, wanted, parts.scratch, job)
+    return backup_sources.in_folder(parts.steps, lender, wanted, parts.scratch, job, early=early)
 
 
 async def from_folder(context: Context, ref: str, request: FolderRestoreRequest) -> TransferList:
@@ -88,7 +88,7 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
     await transfers.record(context, wanted.name, f"volume restore --folder {request.folder}", lender.name)
 
     async def work(job: Job) -> None:
-        async with opened(context, lender, wanted, job) as source:
+        async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
             inside = source.summary.manifest.name
             if inside != app and request.replace and not (request.name or request.dry_run):
                 detail = f"the file is named after {app}, and has another application: {inside}"
@@ -163,6 +163,10 @@ async def run(
         if job.is_cancelled:
             await target.discard()
         raise
+    except SwarmletError as failure:
+        if failure.code == Code.VOLUME_BACKUP_DAMAGED:
+            await target.discard()
+        raise
     if options.dry_run:
         job.report(f"{source.summary.file} can be restored")
     else:
@@ -219,9 +223,13 @@ class _Target:
         self.job.report(f"copies to {node}")
         receiver = backup_sources.unless_down(steps, record, ReceiveTarget(transfer))
         async with steps.watching(record.node_uid, transfer, self.job.progress):
-            await node_copy.copy(
-                self.source.sender(VolumesPart(dict(trees))), receiver, steps.clock, PATIENCE_S
-            )
+            sender = self.source.sender(VolumesPart(dict(trees)))
+            await self.source.unless_damaged(node_copy.copy(sender, receiver, steps.clock, PATIENCE_S))
+
+    async def wait_for_check(self) -> None:
+        if self.source.check is not None:
+            self.job.report(backup_sources.CHECKS)
+            await self.source.check
 
     async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
         self.guard()
