@@ -184,6 +184,16 @@ class ExportTarget(StreamTarget, frozen=True, tag="export"):
     commands: dict[str, tuple[str, ...]] = {}
 
 
+class Ahead(msgspec.Struct, frozen=True):
+    """The volumes that a receiver may write while they come, for an :class:`InstallTarget` that follows.
+
+    ``trees`` are in the order of the sender, each with its name, ``in_engine`` and ``held``.
+    """
+
+    owners: tuple[Owner, ...]
+    trees: tuple[tuple[str, bool, bool], ...]
+
+
 class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
     """The receiver of the transfer ``name``: for volumes of the node, or for a backup in a lent ``folder``.
 
@@ -193,6 +203,7 @@ class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
     name: str
     folder: str = ""
     similar: tuple[Owner, ...] = ()
+    ahead: Ahead | None = None
 
 
 class InstallTarget(StreamTarget, frozen=True, tag="install"):

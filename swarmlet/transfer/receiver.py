@@ -8,6 +8,7 @@ from typing import Final
 
 from swarmlet.errors import Code, error
 from swarmlet.model.sizes import amount
+from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.holes import with_guessed_holes
 from swarmlet.transfer.listing import ListingCheck
@@ -17,6 +18,8 @@ from swarmlet.transfer.staging import Staging, listing_name
 #: Bytes that stay free for the chunks in use, and for other programs; beside a small copy, its size and more.
 SPARE, _LEAST_SPARE = 96 * 1024 * 1024, 1024 * 1024
 _UNFINISHED: Final = "unfinished"
+#: A reader of the listing is told of its growth after so many bytes of files.
+_TOLD_BYTES: Final = 1024 * 1024
 
 
 def receive(
@@ -25,6 +28,7 @@ def receive(
     *,
     most: int | None = None,
     on_progress: Callable[[int, int], None] = lambda _stored, _size: None,
+    arriving: Arriving | None = None,
 ) -> None:
     """Store what a sender sends, until it is done.
 
@@ -33,17 +37,22 @@ def receive(
         staged: The directory for it.
         most: The most bytes that may be stored beside those that are, whatever the disk has room for.
         on_progress: Called with the bytes that are here and the size that the sender names.
+        arriving: Is told how far the listing is; aborted if the disk has no room for a second copy.
 
     Raises:
         SwarmletError: ``SWL-571``: there is no room; else as :meth:`Channel.expect`.
         OSError: The disk cannot be written.
     """
-    listed = 0  # equal files are stored once, so the stored bytes may stay far below the size
+    listed = told = 0  # equal files are stored once, so the stored bytes may stay far below the size
     offer, check = channel.expect(Offer), ListingCheck()
     _check_room(staged, offer.size, most)
     staged.delete(listing_name(offer.source))
     channel.send(packed(staged.have()))
     with staged.create(_UNFINISHED) as listing:
+        if arriving is not None and staged.free + staged.size < 2 * offer.size + SPARE:
+            arriving.abort()
+        elif arriving is not None:
+            arriving.begin(staged.open(_UNFINISHED))
         while not isinstance(message := channel.receive(), Done):
             if isinstance(message, Chunk):
                 staged.add(message.data, message.digest)
@@ -52,12 +61,19 @@ def receive(
                     raise error(Code.TRANSFER_FAILED, detail=fault)
                 listing.write(packed(message if isinstance(message, Tree) else with_guessed_holes(message)))
                 listed += message.size if isinstance(message, Entry) else 0
+                if arriving is not None and listed >= told + _TOLD_BYTES:
+                    told = listed
+                    staged.flush()
+                    listing.flush()
+                    arriving.grow(listing.tell())
             else:  # the next pass begins
                 channel.send(packed(staged.have()))
             on_progress(max(staged.size, min(listed, offer.size)), offer.size)
     staged.close()
     if message.whole:
         staged.rename(_UNFINISHED, listing_name(offer.source))
+        if arriving is not None:
+            arriving.grow(0, is_whole=True)
     channel.send(packed(Stored()))
 
 

@@ -11,6 +11,7 @@ import errno
 import os
 import struct
 import time
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from typing import IO, Final
 
@@ -190,6 +191,11 @@ class Staging:
         self.size += len(data)
         self._is_restore = is_label(digest)
 
+    def flush(self) -> None:
+        """Let other threads read the chunks that were added."""
+        if self._writing is not None:
+            self._writing.flush()
+
     def close(self) -> None:
         """Write the chunks that were added."""
         writing, self._writing = self._writing, None
@@ -239,6 +245,15 @@ class Staging:
                         raise error(Code.TRANSFER_FAILED, detail="a part of a file is missing")
         frees = any(map(is_label, self._places)) or self.free < 2 * total + _SEGMENT_BYTES
         return Contents(self, self._places, uses, frees=frees)
+
+    def contents_so_far(self) -> Contents:
+        """Return a reader for the content of entries while more arrive; it deletes nothing."""
+        return Contents(self, self._places, Counter[int](), frees=False)
+
+    def delete_chunks(self) -> None:
+        """Delete all chunks."""
+        for segment in self._segments:
+            self.delete(f"{segment}{_CHUNKS}")
 
 
 def listing_name(source: str) -> str:

@@ -17,6 +17,7 @@ from swarmlet.link.events import Carried
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
+    Ahead,
     ArchiveTarget,
     BackupPartTarget,
     BackupsTarget,
@@ -34,10 +35,11 @@ from swarmlet.model.names import is_node_name
 from swarmlet.model.spec import Folder
 from swarmlet.model.volumes import NodeVolumes
 from swarmlet.transfer import backup_fetch, backup_folder
+from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.basis import backup_staging
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.receiver import receive
-from swarmlet.transfer.staging import staging
+from swarmlet.transfer.staging import staging, unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
 from swarmlet.workloads.driver_protocol import Replicas, Settings
@@ -47,6 +49,7 @@ from swarmlet.workloads.resources.volumes import Volumes
 from swarmlet.workloads.streams import folder_backups
 from swarmlet.workloads.streams.volume_export import Exporter
 from swarmlet.workloads.streams.volume_install import Installer
+from swarmlet.workloads.streams.writing_ahead import AheadByName, WritingAhead
 
 #: The bytes of received chunks whose removal delays nothing noticeably.
 _QUICKLY_REMOVED: Final = 64 * 1024 * 1024
@@ -72,6 +75,7 @@ class Transfers:
         self._reader = folder_backups.BackupReader()
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
+        self._ahead = AheadByName()
 
     @contextlib.asynccontextmanager
     async def serve(self, target: TransferTarget) -> AsyncIterator[StreamDescriptors]:
@@ -85,9 +89,10 @@ class Transfers:
                 stream = _conversation(partial(self._exporter.export, target))
             case ReceiveTarget(folder=""):
                 path = await self._staging_path(target.name)
+                await self._ahead.drop(target.name)
                 if target.similar:
                     await self._receive_own(target.name, path, ExportTarget(target.similar, "", Passes.AHEAD))
-                stream = _conversation(partial(self._receive, target.name, path))
+                stream = _conversation(partial(self._receive, target.name, path, ahead=target.ahead))
             case ReceiveTarget():
                 stream = _conversation(
                     partial(self._receive_backup, target.name, await self._backup_folder(target))
@@ -153,20 +158,31 @@ class Transfers:
         finally:
             self._progress.pop(name, None)
 
-    async def _receive(self, name: str, path: str, channel: Channel) -> None:
+    async def _receive(self, name: str, path: str, channel: Channel, ahead: Ahead | None = None) -> None:
         lent_gb = self._settings.limits.storage_gb
 
-        def work() -> None:
-            most = None if lent_gb is None else int(lent_gb * 1e9) - self._used()
-            with staging(path) as staged, self._progress_of(name) as on_progress:
-                receive(
-                    channel,
-                    staged,
-                    most=None if most is None else most - staged.size,
-                    on_progress=on_progress,
-                )
+        def work(arriving: Arriving | None) -> None:
+            most = None if lent_gb is None else int(lent_gb * 1e9) - self._used() - staged.size
+            with self._progress_of(name) as on_progress:
+                try:
+                    receive(channel, staged, most=most, on_progress=on_progress, arriving=arriving)
+                except OSError as failure:
+                    raise unwritable(os.path.dirname(path), failure) from failure  # noqa: PTH120 - a text
 
-        await in_thread(work, channel.abort)
+        with contextlib.ExitStack() as opened:
+            staged = await in_thread(partial(opened.enter_context, staging(path)))
+            if ahead is None:
+                await in_thread(partial(work, None), channel.abort)
+                await in_thread(opened.close)
+                return
+            writing = WritingAhead(self._installer, ahead, staged, opened.pop_all())
+        self._ahead.add(name, writing)
+        try:
+            await in_thread(partial(work, writing.arriving), channel.abort)
+        finally:
+            writing.received.set()
+            if not writing.arriving.is_whole:
+                self._ahead.drop_soon(name, writing)
 
     async def _receive_backup(self, name: str, folder: str, channel: Channel) -> None:
         def work() -> None:
@@ -202,6 +218,10 @@ class Transfers:
 
     async def _install(self, target: InstallTarget) -> tuple[str, ...]:
         path = await self._staging_path(target.name)
+        writing = self._ahead.take(target.name) if target.owners else None
+        await self._ahead.drop(target.name)
+        if writing is not None and (written := await writing.result()) is not None:
+            return await self._installer.put_in_place(written, target)
         with contextlib.ExitStack() as opened:
             staged = await in_thread(partial(opened.enter_context, staging(path)))
             losses = await self._installer.install(target, staged) if target.owners else ()

@@ -5,18 +5,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
-from swarmlet.link.stream_targets import InstallTarget
+from swarmlet.link.stream_targets import InstallTarget, Owner
 from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
-from swarmlet.transfer.messages import Tree
+from swarmlet.transfer.messages import Entry, Tree
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_reader import Item
@@ -31,6 +30,25 @@ from swarmlet.workloads.streams.folder_notes import without_note
 _NO_USER: Final = 65533
 #: The most losses that a refusal names.
 _SHOWN: Final = 5
+
+
+class Written(NamedTuple):
+    """Trees that are written beside the volumes that they replace; closing ``unfinished`` removes them."""
+
+    trees: Sequence[Tree]
+    copies: Mapping[Key, Stored]
+    notes: Mapping[Key, bytearray]
+    losses: tuple[str, ...]
+    unfinished: contextlib.AsyncExitStack
+
+
+class Source(NamedTuple):
+    """Where the trees are: their directory, their listing, their content, and what to do after the last."""
+
+    path: str
+    listing: Callable[[], Iterable[Tree | Entry]]
+    contents: Contents
+    on_read: Callable[[], None] = lambda: None
 
 
 class Installer:
@@ -52,23 +70,28 @@ class Installer:
                 has to be exact is not.
             OSError: Likewise.
         """
-        sources = [target.source]
-        trees = await in_thread(lambda: [tree for tree, _ in trees_of(staged.listing(sources))])
-        keys = [_key_of(tree, target) for tree in trees]
-        self._refuse_used(keys)
-        contents = await in_thread(partial(staged.contents, sources))
+        listing = partial(staged.listing, [target.source])
+        trees = await in_thread(lambda: [tree for tree, _ in trees_of(listing())])
+        self._refuse_used([_key_of(tree, target.owners) for tree in trees])
+        contents = await in_thread(partial(staged.contents, [target.source]))
+        return await self.put_in_place(
+            await self.write(trees, target.owners, Source(staged.path, listing, contents)), target
+        )
+
+    async def write(self, trees: Sequence[Tree], owners: Sequence[Owner], source: Source) -> Written:
+        """Write trees beside the present volumes, which may be in use; raise as :meth:`install`."""
+        keys = [_key_of(tree, owners) for tree in trees]
         copies: dict[Key, Stored] = {}
         in_engine: dict[Key, Incoming] = {}
         losses: dict[Key, tuple[str, ...]] = {}
         notes = {key: bytearray() for key in keys}
+        last = max(range(len(trees)), key=lambda index: (trees[index].in_engine, index), default=0)
         async with contextlib.AsyncExitStack() as unfinished:
             for index, (key, tree) in enumerate(zip(keys, trees, strict=True)):
-                items, current = (
-                    partial(_items, staged, target.source, index, contents, notes[key]),
-                    self._volumes.stored(key),
-                )
-                copies[key] = Stored("", Path(f"{staged.path}.{index}"), tree.held)
+                items = partial(_items, source, tree, notes[key], is_last=index == last)
+                copies[key] = Stored("", Path(f"{source.path}.{index}"), tree.held)
                 if tree.in_engine:
+                    current = self._volumes.stored(key)
                     in_engine[key] = Incoming(current.engine if current else "", items)
                     continue
                 directory = str(copies[key].directory)
@@ -81,12 +104,20 @@ class Installer:
                 unfinished.push_async_callback(self._copies().remove, copied.name)
                 copies[key], losses[key] = copies[key]._replace(engine=copied.name), copied.losses
             lost = tuple(f"{loss} in {key[0]}/{key[2]}" for key in keys for loss in losses[key])
-            if lost and target.exact:
-                raise error(Code.COPY_NOT_EXACT, losses="; ".join(lost[:_SHOWN]))
+            return Written(trees, copies, notes, lost, unfinished.pop_all())
+
+    async def put_in_place(self, written: Written, target: InstallTarget) -> tuple[str, ...]:
+        """Exchange the present volumes for written ones, or else remove these; else as :meth:`install`."""
+        async with written.unfinished as unfinished:
+            keys = [_key_of(tree, target.owners) for tree in written.trees]
+            if keys != [*written.copies]:
+                raise error(Code.TRANSFER_FAILED, detail="the application changed while its volumes came")
+            if written.losses and target.exact:
+                raise error(Code.COPY_NOT_EXACT, losses="; ".join(written.losses[:_SHOWN]))
             self._refuse_used(keys)
             unfinished.pop_all()
-        await asyncio.shield(self._exchange(copies, notes, target))
-        return lost
+        await asyncio.shield(self._exchange(written.copies, written.notes, target))
+        return written.losses
 
     async def _exchange(
         self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], target: InstallTarget
@@ -108,15 +139,19 @@ class Installer:
                 raise error(Code.VOLUME_IN_USE, name=key[2], workload=key[0], replica=str(key[1]))
 
 
-def _items(staged: Staging, source: str, index: int, contents: Contents, note: bytearray) -> Iterator[Item]:
-    """Yield the entries of the tree with this number in a listing; ``note`` gets its note."""
-    for _, entries in islice(trees_of(staged.listing([source])), index, index + 1):
-        yield from without_note((Item(entry, partial(contents.of, entry)) for entry in entries), note)
+def _items(source: Source, wanted: Tree, note: bytearray, *, is_last: bool) -> Iterator[Item]:
+    """Yield the entries of a tree; ``note`` gets its note."""
+    entries = next((entries for tree, entries in trees_of(source.listing()) if tree == wanted), None)
+    if entries is None:
+        raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} has not come")
+    yield from without_note((Item(entry, partial(source.contents.of, entry)) for entry in entries), note)
+    if is_last:
+        source.on_read()
 
 
-def _key_of(tree: Tree, target: InstallTarget) -> Key:
+def _key_of(tree: Tree, owners: Iterable[Owner]) -> Key:
     path, _, name = tree.name.rpartition("/")
-    found = (Kept(owner.workload, owner.replica, name) for owner in target.owners if owner.tree == path)
+    found = (Kept(owner.workload, owner.replica, name) for owner in owners if owner.tree == path)
     for volume in plain(found, 0):
         return volume.key
     raise error(Code.TRANSFER_FAILED, detail=f"{tree.name[:200]!r} is no volume of the application")

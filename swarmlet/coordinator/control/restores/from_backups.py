@@ -25,7 +25,15 @@ from swarmlet.coordinator.transfers.backup_upload import BackupUpload
 from swarmlet.coordinator.transfers.backups import PATIENCE_S, lender_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.link.stream_targets import BackupsTarget, FetchTarget, InstallTarget, ReceiveTarget, VolumesPart
+from swarmlet.link.stream_targets import (
+    Ahead,
+    BackupsTarget,
+    FetchTarget,
+    InstallTarget,
+    Owner,
+    ReceiveTarget,
+    VolumesPart,
+)
 from swarmlet.model.backups import (
     BackupList,
     BackupView,
@@ -164,7 +172,7 @@ async def run(
             await target.discard()
         raise
     except SwarmletError as failure:
-        if failure.code == Code.VOLUME_BACKUP_DAMAGED:
+        if failure.code == Code.VOLUME_BACKUP_DAMAGED or target.has_sent:  # else the next try goes on
             await target.discard()
         raise
     if options.dry_run:
@@ -184,6 +192,10 @@ class _Target:
     guard: Callable[[], None]
     #: The name of the transfer to each node, by the node's uid.
     begun: dict[str, str] = dataclasses.field(default_factory=dict)
+    #: Whether a node has all of its volumes, and may have written them.
+    has_sent: bool = False
+    #: The replica of each tree.
+    owners: Mapping[str, Owner] = dataclasses.field(default_factory=dict)
 
     def say(self, text: str) -> None:
         self.job.note(text)
@@ -204,7 +216,9 @@ class _Target:
         )
 
     async def plan(self, request: RestoreRequest) -> RestorePlan:
-        return (await self._checked(request)).plan()
+        checked = await self._checked(request)
+        self.owners = checked.owners
+        return checked.plan()
 
     async def running(self) -> Iterable[WorkloadSpec]:
         cluster = self.context.services.cluster
@@ -221,10 +235,14 @@ class _Target:
         steps, record = self.context.services.transfers.steps, lookup.member_named(self.context, node)
         self.begun[record.node_uid] = transfer
         self.job.report(f"copies to {node}")
-        receiver = backup_sources.unless_down(steps, record, ReceiveTarget(transfer))
+        listed = (tree for tree in self.source.summary.manifest.trees if tree.name in trees)
+        sent = tuple((trees[tree.name], tree.in_engine, tree.held) for tree in listed)
+        ahead = Ahead(tuple(self.owners[name] for name in trees.values() if name in self.owners), sent)
+        receiver = backup_sources.unless_down(steps, record, ReceiveTarget(transfer, ahead=ahead))
         async with steps.watching(record.node_uid, transfer, self.job.progress):
             sender = self.source.sender(VolumesPart(dict(trees)))
             await self.source.unless_damaged(node_copy.copy(sender, receiver, steps.clock, PATIENCE_S))
+        self.has_sent = True
 
     async def wait_for_check(self) -> None:
         if self.source.check is not None:
