@@ -8,6 +8,7 @@ step() { printf 'lint: %s\n' "$1"; shift; "$@"; }
 step 'ruff format' ruff format --check --quiet .
 step 'ruff' ruff check --quiet .
 step 'mypy' mypy
+step 'types of the library' mypy --module tests.typed.library
 step 'stubs' python -m mypy.stubtest swarmlet._native --allowlist .stubtest-allowlist --ignore-disjoint-bases
 step 'import contracts' lint-imports
 step 'manual' mkdocs build --strict

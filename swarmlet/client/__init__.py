@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
+    from swarmlet.client.exceptions import RemoteTracebackError
     from swarmlet.client.swarm import Swarm
     from swarmlet.client.workload import Workload
     from swarmlet.errors import (
@@ -28,16 +29,17 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
-    "RefusedError", "Swarm", "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload",
-    "WorkloadView",
+    "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError", "UnreachableError", "UsageError",
+    "WorkError", "Workload", "WorkloadView",
 ]  # fmt: skip
 
-#: The module of each public name that is no error. A command imports none that it does not need.
+#: The module of each public name that is not in ``errors.py``. A command imports only what it needs.
 _MODULES = {
     "DeploymentView": "model.deployment_view",
     "EventView": "model.views",
     "NodeView": "model.views",
     "Plan": "client.deploy.plan",
+    "RemoteTracebackError": "client.exceptions",
     "Swarm": "client.swarm",
     "Workload": "client.workload",
     "WorkloadView": "model.views",
@@ -49,3 +51,6 @@ if not TYPE_CHECKING:  # type checkers would take every misspelt name for one of
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(import_module(f"swarmlet.{_MODULES.get(name, 'errors')}"), name)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

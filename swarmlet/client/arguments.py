@@ -9,9 +9,10 @@ import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, ParamSpec, TypeVar
 
+from swarmlet.client.exceptions import ArgumentError
 from swarmlet.client.python_wording import python_errors
 from swarmlet.config.parse import near_miss
-from swarmlet.errors import usage_error
+from swarmlet.errors import Code, usage_error
 
 AnyPath = str | os.PathLike[str]
 
@@ -110,6 +111,11 @@ _OPTIONS: Final = (
 )  # fmt: skip
 
 
+def wrong_value(detail: str, hint: str) -> ArgumentError:
+    """Return ``SWL-400`` for the value of an argument."""
+    return ArgumentError(Code.USAGE, detail=detail, hint=hint)
+
+
 def _check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> None:
     """Refuse an argument that is not ``known``, or has a wrong type; no value is shown, as it may be secret.
 
@@ -123,7 +129,7 @@ def _check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> N
         is_right, expected = _RULES[name]
         if not is_right(value):
             wrong = "these words" if name == "words" else f"this {type(value).__name__} as {name}"
-            raise usage_error(f"{method} cannot take {wrong}", f"give {expected}")
+            raise wrong_value(f"{method} cannot take {wrong}", f"give {expected}")
 
 
 def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
@@ -132,6 +138,7 @@ def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Re
     A keyword of a ``**`` parameter that is ``None`` counts as not given.
     """
     signature, title = inspect.signature(method), method.__qualname__.removesuffix(".__init__")
+    title = title.replace("Functions.", "Swarm.")
     _self, *parameters = signature.parameters.values()
     own = {one.name: one for one in parameters if one.kind is not one.VAR_KEYWORD}
     known = (*own, *(_OPTIONS if "options" in signature.parameters else ()))

@@ -2,38 +2,29 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
-import sys
-import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Literal, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, Unpack
 
 from swarmlet.client.arguments import AnyPath, checked
 from swarmlet.client.connection import connect, connect_with_access, default_context
 from swarmlet.client.deploy.options import DeployOptions
+from swarmlet.client.function_methods import Functions
+from swarmlet.client.keywords import DeployKeywords, RunFields
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.views import EventView, NodeView
-from swarmlet.system.pip_commands import missing_extra
 
 if TYPE_CHECKING:
-    from concurrent.futures import Executor
-
     from swarmlet.client.deploy.plan import Plan
-    from swarmlet.client.functions.pools import Pools
-    from swarmlet.client.functions.results import Results
     from swarmlet.model.backups import RecoveryView
-
-_Input = TypeVar("_Input")
-_Result = TypeVar("_Result")
 
 #: The fields that say how long a workload lives; without any it runs once, to its end.
 _LIFE: Final = frozenset({"mode", "restart", "schedule", "replicas", "domain", "domains"})
@@ -43,7 +34,7 @@ _EVENTS_AT_ONCE: Final = 1000
 _EVENTS_PAUSE_S: Final = 0.5
 
 
-class Swarm:
+class Swarm(Functions):
     """A cluster. Threads may share it, and its failures are :class:`~swarmlet.errors.SwarmletError`.
 
     Without arguments it is the cluster that ``stratoswarm`` would use.
@@ -59,8 +50,7 @@ class Swarm:
     @checked
     def __init__(self, context: str | None = None, access: str | None = None) -> None:
         self._reporter = LogReporter()
-        self._lock = threading.Lock()
-        self._started_pools: Pools | None = None
+        super().__init__()
         if access is None:
             self.api = connect(default_context() if context is None else context, self._reporter.say)
         else:
@@ -77,8 +67,7 @@ class Swarm:
 
     def close(self) -> None:
         """Close idle connections, and stop the workers of :meth:`map` and executors. Workloads go on."""
-        if self._started_pools is not None:
-            self._started_pools.close()
+        self._stop_workers()
         self.api.close()
 
     @checked
@@ -108,7 +97,7 @@ class Swarm:
         *,
         python: AnyPath | None = None,
         name: str | None = None,
-        **fields: Any,
+        **fields: Unpack[RunFields],
     ) -> Workload:
         """Start a workload, by default a task that runs once; return when the cluster has accepted it.
 
@@ -132,111 +121,9 @@ class Swarm:
         return Workload(self.api, self.api.workloads.submit(request))
 
     @checked
-    def map(  # noqa: PLR0913 - all but two are keywords
-        self,
-        function: Callable[[_Input], _Result],
-        inputs: Iterable[_Input],
-        /,
-        *,
-        workers: int | None = None,
-        initializer: Callable[[], object] | None = None,
-        requirements: AnyPath | Sequence[AnyPath] | None = None,
-        retries: int = 2,
-        ordered: bool = True,
-        return_exceptions: bool = False,
-        results: Literal["pickle", "json"] = "pickle",
-        progress: bool | None = None,
-        timeout: float | None = None,
-        **fields: Any,
-    ) -> Results[_Result]:
-        """Call a function with each input on the nodes, and return an iterator over the results.
-
-        Args:
-            function: It runs with this program's version of Python, its packages and its own modules.
-            inputs: They are read as the results are taken, so they may be endless.
-            workers: How many calls run at a time; by default one on each core of the nodes.
-            initializer: Each worker calls it first; the function sees the globals that it sets.
-            requirements: Packages or a requirements file; by default those of this program.
-            retries: How often an input may run again, when its worker is lost or a slow node holds it.
-            ordered: Whether results come in the order of the inputs, or as they arrive.
-            return_exceptions: Whether an exception takes the place of its result, or ends the iteration.
-            results: ``json`` unpickles nothing here, for nodes that you do not trust.
-            progress: Whether standard error shows a line of progress; by default if it is a terminal.
-            timeout: Seconds from this call after which the wait for a result raises ``SWL-511``.
-            fields: ``resources``, ``constraints``, ``node_type``, ``env``, ``files``, ``secrets``,
-                ``secret_env``, ``secret_files``, ``devices``, ``isolation`` and ``priority``, as in a file.
-
-        Raises:
-            UsageError: The function cannot be pickled, or some nodes cannot get a package.
-        """
-        pools = self._pools("map")
-        from swarmlet.client.functions.options import worker_options  # noqa: PLC0415 - needs an extra
-        from swarmlet.client.functions.pickling import function_of  # noqa: PLC0415 - as above
-        from swarmlet.client.functions.pools import Submitter  # noqa: PLC0415 - as above
-        from swarmlet.client.functions.results import Delivery, Results, SizedResults  # noqa: PLC0415
-
-        options = worker_options("map", workers, initializer, requirements, results, fields)
-        shows = bool(sys.stderr and sys.stderr.isatty()) if progress is None else progress
-        kind = SizedResults if isinstance(inputs, Sized) else Results
-        delivery = Delivery(ordered, return_exceptions, shows, timeout)
-        return kind(Submitter(pools, options, retries, shows=shows), function_of(function), inputs, delivery)
-
-    @checked
-    def executor(
-        self,
-        workers: int | None = None,
-        *,
-        initializer: Callable[[], object] | None = None,
-        requirements: AnyPath | Sequence[AnyPath] | None = None,
-        retries: int = 2,
-        results: Literal["pickle", "json"] = "pickle",
-        **fields: Any,
-    ) -> Executor:
-        """Return a :class:`concurrent.futures.Executor` on the nodes, with the arguments of :meth:`map`."""
-        pools = self._pools("executor")
-        from swarmlet.client.functions.executor import SwarmExecutor  # noqa: PLC0415 - needs an extra
-        from swarmlet.client.functions.options import worker_options  # noqa: PLC0415 - as above
-        from swarmlet.client.functions.pools import Submitter  # noqa: PLC0415 - as above
-
-        options = worker_options("executor", workers, initializer, requirements, results, fields)
-        return SwarmExecutor(Submitter(pools, options, retries, keeps=True), workers)
-
-    @checked
-    def each(
-        self,
-        function: Callable[[], _Result],
-        /,
-        *,
-        requirements: AnyPath | Sequence[AnyPath] | None = None,
-        results: Literal["pickle", "json"] = "json",
-        timeout: float | None = None,
-        **fields: Any,
-    ) -> dict[str, _Result | Exception]:
-        """Call a function once on every node that fits, and return each node's result or exception by name.
-
-        The arguments are those of :meth:`map`, but results are JSON by default, and a node that has not
-        answered after ``timeout`` gets an error as its result.
-        """
-        pools = self._pools("each")
-        from swarmlet.client.functions.each import each  # noqa: PLC0415 - needs an extra
-        from swarmlet.client.functions.options import worker_options  # noqa: PLC0415 - as above
-
-        return each(
-            pools, function, worker_options("each", None, None, requirements, results, fields), timeout
-        )
-
-    def _pools(self, method: str) -> Pools:
-        """Return the workers of this program; raise ``SWL-403`` without the extra ``client``."""
-        if importlib.util.find_spec("cloudpickle") is None:
-            raise missing_extra(f"Swarm.{method}", "cloudpickle", "client")
-        from swarmlet.client.functions.pools import Pools  # noqa: PLC0415 - needs that extra
-
-        with self._lock:
-            self._started_pools = self._started_pools or Pools(self.api, self._reporter)
-            return self._started_pools
-
-    @checked
-    def plan(self, file: AnyPath | Sequence[AnyPath] | Mapping[str, Any], /, **options: Any) -> Plan:
+    def plan(
+        self, file: AnyPath | Sequence[AnyPath] | Mapping[str, Any], /, **options: Unpack[DeployKeywords]
+    ) -> Plan:
         """Read and check a deploy file, a Compose project or manifests; change nothing.
 
         Args:
@@ -279,7 +166,7 @@ class Swarm:
         *,
         wait: bool = True,
         timeout: float | None = None,
-        **options: Any,
+        **options: Unpack[DeployKeywords],
     ) -> DeploymentView:
         """Make a :meth:`plan`, and :meth:`apply` it."""
         return self.apply(self.plan(file, **options), wait=wait, timeout=timeout)

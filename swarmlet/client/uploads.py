@@ -94,6 +94,10 @@ class Uploads:
         self._files[f"digest {local.request.digest}"] = local
         return local.request
 
+    def source_of(self, digest: str) -> Path:
+        """Return the path of a file of this machine that was added."""
+        return Path(self._files[f"digest {digest}"].name)
+
     def temporary_folder(self) -> Path:
         """Return a new folder for files to upload, which is removed when these uploads are dropped."""
         import shutil  # noqa: PLC0415 - for packages alone

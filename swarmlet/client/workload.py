@@ -35,6 +35,8 @@ _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
 _ERR: Final = frozenset({LineKind.ERR, LineKind.ERR_PART})
 #: Follows the output that the coordinator keeps, if it does: a node's buffer does not wait for a slow reader.
 _WHOLE: Final = {"follow": "true", "since": "0"}
+#: The most of a failed task's standard error that its exception shows.
+_NOTED_LINES, _NOTED_CHARACTERS = 20, 4000
 
 
 class Workload:
@@ -97,7 +99,10 @@ class Workload:
             for kinds in (_OUT, _ERR)
         )
         if code:
-            raise subprocess.CalledProcessError(code, self.view.spec.command or self.name, stdout, stderr)
+            failure = subprocess.CalledProcessError(code, self.view.spec.command or self.name, stdout, stderr)
+            if end := "\n".join(stderr[-_NOTED_CHARACTERS:].splitlines()[-_NOTED_LINES:]):
+                failure.add_note(f"the end of its standard error:\n{end}")
+            raise failure
         if remark := next((line for line in lines if line.is_gap), None):
             raise error(Code.OUTPUT_INCOMPLETE, workload=self.name, detail=remark.text.decode())
         return stdout

@@ -8,7 +8,7 @@ import contextlib
 import math
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, Unpack
 
 from dask.utils import parse_bytes
 from distributed.comm import connect
@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.arguments import AnyPath, as_lines, checked
+from swarmlet.client.keywords import ProcessFields
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program
@@ -73,7 +74,7 @@ class SwarmCluster(Cluster):
         ports: range = _PORTS,
         timeout: float = 600,
         swarm: Swarm | None = None,
-        **fields: Any,
+        **fields: Unpack[ProcessFields],
     ) -> None:
         self._reporter, self._api = LogReporter(), (swarm or Swarm()).api
         self._owns_api = swarm is None

@@ -107,7 +107,9 @@ def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, boke
     of_dask = installed.pinned(installed.providers([*_ALWAYS, *(["bokeh"] if bokeh else [])]))
     further = (line for line in of_dask if installed.name_of(line) not in named)
     program = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM)
-    return own._replace(requirements=(*own.requirements, *further), files=(*own.files, program))
+    return own._replace(
+        requirements=(*own.requirements, *further), files=(*own.files, program), imported=frozenset()
+    )
 
 
 def _used_modules() -> Iterator[str]:

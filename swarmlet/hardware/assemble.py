@@ -42,6 +42,7 @@ def assemble(facts: DeviceFiles, host: Host, node_name: str | None, enforcement:
         container_engine=host.engine,
         enforcement=enforcement,
         python=None if host.python_closed else host.python,
+        python_patch=host.python_patch or msgspec.UNSET,
         python_closed=host.python_closed or msgspec.UNSET,
         glibc=host.glibc or msgspec.UNSET,
         gpus=described(facts.gpus, host.gpus or ()) or msgspec.UNSET,

@@ -62,5 +62,6 @@ class Host(NamedTuple):
     gpus: tuple[Told, ...] | None = None  # by NVIDIA's library, when it answered
     engine: str | None = None
     python: Interpreter | None = None  # the interpreter of this program
+    python_patch: int = 0  # the third number of its version
     python_closed: str = ""  # the path that keeps workloads from it
     glibc: str = ""  # the machine's, as a platform of wheels

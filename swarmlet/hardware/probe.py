@@ -66,6 +66,7 @@ def probe(  # noqa: PLR0913 - the settings that it needs
         storage_bytes=storage_bytes(data_dir),
         gpus=nvidia_gpus(facts),
         python=interpreter.own(),
+        python_patch=sys.version_info.micro,
         python_closed=interpreter.closed_at(),
         glibc=glibc.platform(os.uname().machine),
     )

@@ -180,4 +180,6 @@ def explained(place: str) -> str:
 
 def is_requirements_file(requirement: str) -> bool:
     """Return whether a requirement is the name of a requirements file."""
-    return requirement.endswith((".txt", ".in")) and "==" not in requirement and "@" not in requirement
+    return (
+        requirement.lower().endswith((".txt", ".in")) and "==" not in requirement and "@" not in requirement
+    )

@@ -108,6 +108,8 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     marks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     python: Interpreter | None = None
     python_closed: str | msgspec.UnsetType = msgspec.UNSET
+    #: The third number of the version of ``python``; agents before 0.4.0 send none.
+    python_patch: int | msgspec.UnsetType = msgspec.UNSET
     gpus: tuple[Gpu, ...] | msgspec.UnsetType = msgspec.UNSET
     devices: tuple[Lent, ...] = ()
     volumes: tuple[Kept, ...] | msgspec.UnsetType = msgspec.UNSET

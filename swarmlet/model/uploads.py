@@ -74,7 +74,8 @@ class InterpreterView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """A Python interpreter, in the terms that wheels are named with, and the names of its nodes.
 
     ``glibc`` is the platform of standalone builds that these nodes can run, or empty. ``room`` is the number
-    of replicas that they could run if they were idle, at most one for each core.
+    of replicas that they could run if they were idle, at most one for each core. ``patch`` is the third
+    number of the oldest version of Python among them.
     """
 
     abi: str
@@ -82,6 +83,7 @@ class InterpreterView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     nodes: tuple[str, ...]
     glibc: str = ""
     room: int = 0
+    patch: int = 0
 
 
 class InterpreterList(View, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""``Swarm.map`` on two agents, against Dask's ``LocalCluster`` without TLS."""
+"""``Swarm.map`` on two agents, against Dask's ``LocalCluster`` without TLS, local processes, and uv."""
 
 from __future__ import annotations
 
@@ -12,6 +12,24 @@ _BARS = {
     "calls": ("Swarm.map, 1,000 short calls", "LocalCluster", 0.3, "two warm workers each"),
     "first": ("Swarm.map, to its first result", "LocalCluster's start", 0.1, "no worker runs before"),
     "cold": ("the same, in a new program and cluster", "LocalCluster's start", None, "once, with imports"),
+    "memory": (
+        "an executor's client after 40 calls with the same 50 MB",
+        "ProcessPoolExecutor",
+        1.5,
+        "the peak",
+    ),
+    "chunks": (
+        "executor.map of 20,000 tiny calls in chunks of 1,000",
+        "ProcessPoolExecutor",
+        5,
+        "the client's CPU time",
+    ),
+    "added": (
+        "a map that needs one more small package beside pandas",
+        "uv pip install",
+        3,
+        "to its result, with the upload and a new worker; uv has a warm cache, and runs nothing",
+    ),
 }
 
 
@@ -20,7 +38,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
     if plan.trial:
         yield Figure("Swarm.map", None, "s", note="a trial fetches no packages")
         return
-    lines = measure_pair(plan, "map_pair.py")
+    lines = measure_pair(plan, "map_pair.py") + measure_pair(plan, "costs_pair.py")
     for name, (title, peer, bar, note) in _BARS.items():
         pairs = [(line[1], line[2]) for line in lines if line[0] == name]
-        yield compared(title, pairs, "s", peer, at_most=bar, note=note)
+        yield compared(title, pairs, "MB" if name == "memory" else "s", peer, at_most=bar, note=note)

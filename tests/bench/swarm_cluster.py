@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 import venv
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +16,7 @@ from tests.integration.interpreters import use_open_python
 
 _AGENTS = 2
 _PEER = "LocalCluster with TLS"
-_PACKAGES = ("dask", "distributed", "numpy", "cryptography", "msgspec")
+_PACKAGES = ("dask", "distributed", "numpy", "pandas", "cryptography", "msgspec")
 #: The title of each measurement, and the most that it may take of the peer's time.
 _BARS = {"calls": ("SwarmCluster, {} calls", 1.0), "array": ("SwarmCluster, an array of {} tasks", 1.5)}
 
@@ -57,6 +58,7 @@ def measure_pair(plan: Plan, program: str) -> list[list]:
         env = os.environ | {
             "PYTHONPATH": str(script.parents[2]),
             "STRATOSWARM_DATA_DIR": str(world.cluster_dir),
+            "UV": str(Path(sys.executable).with_name("uv")),
             "XDG_CACHE_HOME": str(plan.directory / "cache"),
         }
         words = [str(python), "-P", str(script), str(_AGENTS), "1000", str(plan.pick(7, 2))]

@@ -17,7 +17,7 @@ from swarmlet import __version__
 
 ROOT = Path(__file__).parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "swarmlet", "pythons")
-VERSIONS = ("3.11", "3.12", "3.13")
+VERSIONS = ("3.11", "3.12", "3.13", "3.15")
 #: The packages of every client: those of Swarmlet's extras, and others. Nodes can get these and no more.
 PACKAGES = (
     "msgspec", "cloudpickle", "packaging", "pip", "pyyaml", "dask", "distributed", "bokeh", "cryptography",
@@ -77,7 +77,7 @@ def _pack(prefix: Path, version: str, archive: Path) -> None:
 
     partial = archive.with_suffix(".partial")
     with tarfile.open(partial, "w:gz", compresslevel=1) as tar:
-        for name in (f"bin/python{version}", "bin/python3", "lib"):
+        for name in (f"bin/python{version}", "bin/python3", f"include/python{version}/patchlevel.h", "lib"):
             tar.add(prefix / name, f"python/{name}", filter=needed)
     partial.replace(archive)
 

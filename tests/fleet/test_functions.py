@@ -16,6 +16,7 @@ from tests.fleet import pythons
 from tests.fleet.fleet import NODES, Client, Fleet
 from tests.integration.harness import Programs, eventually
 
+CORPUS = pythons.ROOT / "tests/fixtures/like_here"
 FUNCTION = """
 import sys
 import numpy, prices
@@ -83,6 +84,38 @@ def test_a_function_runs_with_the_clients_python_packages_and_modules_and_a_seco
     before = stored_bytes(fleet)
     assert each_client.output(FUNCTION, PIP_FIND_LINKS="").endswith("True\nTrue\n")
     assert stored_bytes(fleet) == before > 0
+
+
+@pytest.mark.parametrize("name", sorted(path.parent.name for path in CORPUS.glob("*/main.py")))
+def test_a_program_prints_the_same_as_with_local_processes(each_client: Client, name: str) -> None:
+    shutil.copytree(CORPUS / name, each_client.folder, dirs_exist_ok=True)
+    program = (CORPUS / name / "main.py").read_text()
+    here, there = (each_client.output(program, WAY=way, PYTHONPATH=str(CORPUS)) for way in ("here", "nodes"))
+    assert there == here != ""
+
+
+CELLS = [
+    "import random, pandas\nfrom swarmlet.client import Swarm\nswarm, RATE = Swarm(), 1",
+    "class Order:\n    def total(self):\n        return int(pandas.Series([10 * RATE]).sum())",
+    "(order,) = swarm.map(lambda _: Order(), [1])",
+    "RATE = 5",
+    "assert (order.total(), *swarm.map(Order.total, [order])) == (50, 50)",
+    "def draw(_):\n    return rng.randint(0, 999)",
+    *["rng = random.Random(42)\nassert [*swarm.map(draw, [0, 0], workers=1)] == [654, 114]"] * 2,
+    "pool = swarm.executor(1)\nassert pool.submit(order.total).result() == 50",
+    "RATE = 7\nassert pool.submit(order.total).result() == 70",
+    "assert [*swarm.map(abs, (n for n in (-1, -2)))] == [1, 2]\nswarm.close()",
+]  # fmt: skip
+
+
+def test_the_cells_of_a_notebook_see_their_changes(client: Client) -> None:
+    add_packages(client, "ipykernel")
+    program = f"""
+        from jupyter_client.manager import run_kernel
+        with run_kernel() as kernel:
+            print([kernel.execute_interactive(cell)["content"]["status"] for cell in {CELLS!r}])
+    """
+    assert client.output(program).splitlines()[-1] == repr(["ok"] * len(CELLS))
 
 
 def test_the_example_embeds_texts_with_a_runtime_that_needs_glibc(fleet: Fleet, tmp_path: Path) -> None:

@@ -123,7 +123,7 @@ PROOFS = {
         root=False,
     ),
     "python": Proof(
-        "programs of Python 3.11 to 3.13 run on two one-file agents behind routers",
+        "programs of Python 3.11 to 3.15, and a Jupyter kernel, run on two one-file agents behind routers",
         ("docker", "nft", "micromamba"),
         ("image",),
     ),

@@ -31,7 +31,7 @@ def candidates(nodes: InterpreterView, wanted: Requirements, builds: Collection[
     """
     own = Interpreter(nodes.abi, nodes.platform)
     allowed = f"=={wanted.python_version}.*" if wanted.python_version else wanted.requires_python
-    usable = [Candidate(own, is_build=False)] if allows(allowed, version(own)) else []
+    usable = [Candidate(own, is_build=False)] if allows(allowed, version(own), nodes.patch or None) else []
     versions = [one for one in builds if allows(allowed, one)]
     if not versions or (usable and own.platform.startswith("manylinux")):
         return usable

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, NamedTuple
+from pathlib import Path
+from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import pip, python_builds
+from swarmlet.client.deploy import pip, python_builds, uv_locks, wheel_files
 from swarmlet.client.deploy.interpreter_choice import Candidate, candidates
+from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.client.folder_archive import refuse_special
+from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads, look
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.deploy_file.requirements import Requirements
-from swarmlet.model.interpreter import Interpreter, is_requirements_file, machine, version
+from swarmlet.model.interpreter import Interpreter, explained, is_requirements_file, machine, version
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
@@ -36,8 +39,26 @@ class Chosen(NamedTuple):
     fault: pip.Fault | None = None
 
 
+class Installed(Protocol):
+    """The packages with which the user's program runs."""
+
+    def wheel_of(self, requirement: str) -> Path | None:
+        """Return a wheel of the installed package that satisfies a requirement, if one can be made."""
+
+    def differs_from(self, wheel: Path) -> bool:
+        """Return whether a package of that name and version is installed, and has other files."""
+
+
+class _Choice(NamedTuple):
+    """What was chosen for a group of nodes; ``of_index`` has the wheels that no lock or path has named."""
+
+    candidate: Candidate
+    chosen: Chosen
+    of_index: Sequence[Path] = ()
+
+
 def packages(
-    api: Api, request: SubmitRequest, asked: Requirements, uploads: Uploads, say: Callable[[str], None]
+    api: Api, request: SubmitRequest, asked: Requirements, uploads: Uploads, reporter: Reporter
 ) -> SubmitRequest:
     """Return a request with the packages that it needs, and with standalone builds where nodes need them.
 
@@ -46,15 +67,25 @@ def packages(
         request: The workload.
         asked: Its requirements.
         uploads: Gets the packages and builds; its folder contains the requirements files.
-        say: Takes the current step.
+        reporter: Takes the current step, and warnings.
 
     Raises:
         SwarmletError: ``SWL-406`` with what some nodes cannot get, or the coordinator's refusal.
     """
-    if not any(asked):
+    if asked.warning:
+        reporter.warn(asked.warning)
+    if not (asked.packages or asked.python_version or asked.requires_python):
         return request
+    if (
+        asked.script
+        and (locked := uv_locks.of_script(asked.script, uploads.folder, reporter.warn)) is not None
+    ):
+        asked = asked._replace(packages=tuple(one.line for one in locked), locked=locked)
+    nodes = api.deployments.interpreters(request).items
+    if not nodes and (asked.packages or asked.python_version):
+        raise without_nodes(api, "packages are chosen for the Python of nodes, and there is no node yet")
     try:
-        chosen = for_nodes(api.deployments.interpreters(request).items, asked, uploads, say)
+        chosen = for_nodes(nodes, asked, uploads, reporter.say)
     except SwarmletError as failure:
         if failure.code != Code.NO_PACKAGES or not asked.of_block:
             raise
@@ -63,16 +94,33 @@ def packages(
     return replace(request, packages=chosen) if chosen else request
 
 
+def without_nodes(api: Api, beginning: str) -> SwarmletError:
+    """Return the error for a Python workload that no node can take; ``beginning`` ends in "no node"."""
+    detail = f"{beginning} that this could run on"
+    for node in api.nodes.list().items:
+        if node.profile.python_closed:
+            detail += f"; on {node.name}, {explained(node.profile.python_closed)}"
+            return error(Code.NO_PACKAGES, detail=detail, hint=f"stratoswarm nodes inspect {node.name}")
+    hint = "join one, or change the constraints;  stratoswarm nodes ls -o wide  shows the nodes"
+    return error(Code.NO_PACKAGES, detail=detail, hint=hint)
+
+
+def modules_of(bundles: Iterable[PackagesRequest], uploads: Uploads) -> set[str]:
+    """Return the top-level modules in the wheels that were chosen."""
+    wheels = {file.digest for bundle in bundles for file in bundle.files if not file.unpack}
+    return {name for digest in wheels for name in wheel_files.modules_in(uploads.source_of(digest))}
+
+
 def for_nodes(
     nodes: Sequence[InterpreterView],
     asked: Requirements,
     uploads: Uploads,
     say: Callable[[str], None],
-    substitute: Callable[[str], str] = lambda _: "",
+    installed: Installed | None = None,
 ) -> tuple[PackagesRequest, ...]:
     """Return the packages and builds for groups of nodes; else as :func:`packages`.
 
-    ``substitute`` may return the path of a wheel for a requirement of which the indexes have none.
+    An ``installed`` package takes the place of a wheel that the indexes lack, or that has other files.
     """
     for path in (uploads.folder / name for name in asked.packages if is_requirements_file(name)):
         if path.exists():  # pip says which are missing
@@ -82,45 +130,111 @@ def for_nodes(
         raise _without_interpreter(unfit, asked)
     if not (asked.packages or asked.python_version or any(found[0].is_build for found in options.values())):
         return ()
-    if not nodes:
-        detail = (
-            "packages are chosen for the Python of nodes, and there is no node yet that this could run on"
-        )
-        hint = (
-            "join one first, or change the constraints;  stratoswarm nodes ls  shows the nodes, and"
-            "  swarmlet doctor  on one of them whether workloads may use its Python"
-        )
-        raise error(Code.NO_PACKAGES, detail=detail, hint=hint)
     if asked.packages:
         names = dict.fromkeys(in_words(found[0].interpreter) for found in options.values())
         say(f"choosing packages for {', '.join(names)}")
-    with ThreadPoolExecutor(_AT_ONCE) as threads:
-        choices = list(threads.map(lambda group: _choose(group, options[group], asked, uploads), nodes))
-    without_wheel = {one.fault.lacking for _, one in choices if one.fault}
-    lacking = (line for line in asked.packages if line.partition(" ;")[0] in without_wheel)
-    if wheels := {line: wheel for line in lacking if (wheel := substitute(line))}:
-        lines = tuple(wheels.get(line, line) for line in asked.packages)
-        return for_nodes(nodes, asked._replace(packages=lines), uploads, say, substitute)
-    if refusal := refused([choice for _, choice in choices]):
+    own, named = dict[str, Path](), {normal_name(line): line for line in asked.packages}
+    while True:
+        lines = [line for line in asked.packages if normal_name(line) not in own]
+        lines += (wheel_files.requirement_of(wheel, named.get(name, "")) for name, wheel in own.items())
+        choices = _choose_all(options, asked._replace(packages=tuple(lines)), uploads)
+        if not (further := _own_wheels(choices, asked, own.keys(), uploads, installed)):
+            break
+        own |= further
+    if refusal := refused([choice.chosen for choice in choices]):
         raise refusal
-    return combined(_with_build(*pair, uploads, say) for pair in choices)
+    return combined(_with_build(choice.candidate, choice.chosen, uploads, say) for choice in choices)
+
+
+def _own_wheels(
+    choices: Sequence[_Choice],
+    asked: Requirements,
+    replaced: Collection[str],
+    uploads: Uploads,
+    installed: Installed | None,
+) -> dict[str, Path]:
+    """Return wheels of this machine for packages that the indexes lack, or have with other files.
+
+    Raises:
+        SwarmletError: ``SWL-406``: a package differs, and cannot run on some nodes as it is here.
+    """
+    found: dict[str, Path] = {}
+    sources = {one.name: one for one in asked.locked if one.source}
+    for lacking in {fault.lacking for _, (_, _, fault), _ in choices if fault and fault.lacking}:
+        if (name := normal_name(lacking)) not in replaced:
+            wheel = installed.wheel_of(lacking) if installed else None
+            if wheel is None and name in sources:
+                wheel = uv_locks.build(sources[name], uploads.temporary_folder())
+            found |= {name: wheel} if wheel and not _unfit(wheel, choices) else {}
+    for other in {wheel.name: wheel for choice in choices for wheel in choice.of_index}.values():
+        name, number, _ = wheel_files.name_of(other.name)
+        if installed is None or name in {*replaced, *found} or not installed.differs_from(other):
+            continue
+        wheel = installed.wheel_of(name)
+        if wheel is None or (unfit := _unfit(wheel, choices)):
+            why = "it cannot be packed" if wheel is None else f"it is not compiled for {_whose(unfit[0])}"
+            detail = (
+                f"{name} {number} is installed here with other files than pip's index has for it, and {why}"
+            )
+            hint = "name a wheel of it for the nodes in  requirements=[FILE],  or its index in  PIP_INDEX_URL"
+            raise error(Code.NO_PACKAGES, detail=detail, hint=hint)
+        found[name] = wheel
+    return found
+
+
+def _unfit(wheel: Path, choices: Iterable[_Choice]) -> list[InterpreterView]:
+    return [
+        one.chosen.interpreter
+        for one in choices
+        if not wheel_files.fits(wheel.name, one.candidate.interpreter)
+    ]
+
+
+def _choose_all(
+    options: dict[InterpreterView, list[Candidate]], asked: Requirements, uploads: Uploads
+) -> list[_Choice]:
+    with ThreadPoolExecutor(_AT_ONCE) as threads:
+        return list(threads.map(lambda group: _choose(group, options[group], asked, uploads), options))
 
 
 def _choose(
     nodes: InterpreterView, options: Iterable[Candidate], asked: Requirements, uploads: Uploads
-) -> tuple[Candidate, Chosen]:
+) -> _Choice:
     """Return the first interpreter that has wheels of all packages, else the last one with what it lacks."""
     for candidate in options:
-        target, python = uploads.temporary_folder(), candidate.interpreter
-        fault = (
-            pip.download(pip.find(), python, asked.packages, uploads.folder, target)
-            if asked.packages
-            else None
+        python, of_lock, of_index = (
+            candidate.interpreter,
+            uploads.temporary_folder(),
+            uploads.temporary_folder(),
         )
+        is_resolved = candidate.is_build and asked.packages
+        patch = python_builds.patch(version(python), machine(python)) if is_resolved else nodes.patch
+        fault = _download(pip.Target(python, patch), asked, uploads.folder, of_lock, of_index)
         if not (fault and fault.lacking):
             break
-    files = () if fault else tuple(uploads.add(look(file, file.name)) for file in sorted(target.iterdir()))
-    return candidate, Chosen(replace(nodes, abi=python.abi, platform=python.platform), files, fault)
+    wheels = [] if fault else sorted([*of_lock.iterdir(), *of_index.iterdir()], key=lambda file: file.name)
+    files = tuple(uploads.add(look(file, file.name)) for file in wheels)
+    named = "\n".join(asked.packages).replace("%2B", "+")
+    chosen = Chosen(replace(nodes, abi=python.abi, platform=python.platform), files, fault)
+    return _Choice(
+        candidate, chosen, [one for one in wheels if one.parent == of_index and one.name not in named]
+    )
+
+
+def _download(
+    target: pip.Target, asked: Requirements, folder: Path, of_lock: Path, of_index: Path
+) -> pip.Fault | None:
+    """Download the locked packages, and the others. Indexes may have further wheels of those from PyPI."""
+    locked = [one for one in asked.locked if one.line in asked.packages]
+    while locked and (fault := pip.download_locked(target, locked, of_lock)):
+        public = [one for one in locked if one.is_public and one.name == normal_name(fault.lacking)]
+        if not public:
+            return fault._replace(text=fault.text.replace("there is no wheel", "the lock has no wheel"))
+        locked = [one for one in locked if one not in public]
+    lines = [line for line in asked.packages if line not in {one.line for one in locked}]
+    return (
+        pip.download(target, lines, folder, of_index, *["--no-deps"] * bool(asked.locked)) if lines else None
+    )
 
 
 def _build_versions(nodes: InterpreterView) -> set[str]:

@@ -67,29 +67,32 @@ def with_script(  # noqa: PLR0913 - as packages()
         SwarmletError: ``SWL-400`` when it cannot run, ``SWL-406`` when a package is missing, or the
             coordinator's refusal.
     """
-    from swarmlet.client.deploy.packages import packages  # noqa: PLC0415 - loads what runs pip
-    from swarmlet.client.environment.script_needs import needs_of  # noqa: PLC0415 - as above
+    from swarmlet.client.deploy.packages import modules_of, packages  # noqa: PLC0415 - loads what runs pip
+    from swarmlet.client.environment.script_needs import needs_of, warn_of_lacking  # noqa: PLC0415 - as above
     from swarmlet.manifests.deploy_file.requirements import MAIN, requirements_of  # noqa: PLC0415 - as above
 
     local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
     program = local.request.path
     request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
     main = look(Path(script, MAIN), MAIN) if local.request.unpack else local
+    path = main.name if descriptor_of(script) is None else ""
     try:
-        asked = requirements_of(requirements or None, python_version, next(main.read(), b""))
+        asked = requirements_of(requirements or None, python_version, next(main.read(), b""), path)
     except ValueError as fault:
         raise usage_error(f"{main.name}: {fault}", "correct the  # /// script  block of that file") from None
-    wheels = Uploads(".")
-    if descriptor_of(script) is None:
+    wheels, imported = Uploads("."), frozenset[str]()
+    if path:
         taken = [file.path for file in request.files]
         needs = needs_of(
             Path(script), taken, reporter.warn, has_requirements=bool(requirements), is_library=False
         )
         request = replace(request, files=(*request.files, *map(wheels.add, needs.files)))
+        imported = needs.imported
         if needs.packages is not None:
             reporter.say(f"takes {len(needs.packages.requirements)} packages from {needs.packages.origin}")
-            asked = asked._replace(packages=needs.packages.requirements)
-    request = packages(api, request, asked, wheels, reporter.say)
+            asked = asked._replace(packages=needs.packages.requirements, locked=needs.packages.locked)
+    request = packages(api, request, asked, wheels, reporter)
+    warn_of_lacking(imported, modules_of(request.packages, wheels), request, reporter.warn)
     if send:
         wheels.bring(api)
         bring(api, local)

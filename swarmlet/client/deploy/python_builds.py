@@ -6,6 +6,8 @@ They are the builds of python-build-standalone: a tar archive with ``python/bin/
 from __future__ import annotations
 
 import contextlib
+import functools
+import itertools
 import os
 import re
 import shutil
@@ -27,8 +29,8 @@ from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.system import glibc, portable
 
 RELEASES = "https://github.com/astral-sh/python-build-standalone/releases/download"
-_RELEASE: Final = "20260814"
-_PATCHES: Final = {"3.11": 16, "3.12": 14, "3.13": 15, "3.14": 7}
+_RELEASE: Final = "20261211"
+_PATCHES: Final = {"3.11": 18, "3.12": 16, "3.13": 18, "3.14": 11, "3.15": 3}
 _TARGETS: Final = {
     "x86_64": "x86_64-unknown-linux-gnu",
     "aarch64": "aarch64-unknown-linux-gnu",
@@ -36,18 +38,21 @@ _TARGETS: Final = {
 }
 #: The SHA-256 of each build of that release, as uv lists them.
 DIGESTS: Final = {
-    ("3.11", "x86_64"): "3b437f08720d3ddd9c1904532476ec9fb373e800d1598c72c907dd6d5f29b79b",
-    ("3.11", "aarch64"): "6a250f5c9326eebaa528d5d132cd66ebd1d7540cf45ac703f19e13f41d1be9b6",
-    ("3.11", "armv7l"): "3fbb644c23bc316446782f99c809347e6de349a66683013f1ed604ee8935e6d5",
-    ("3.12", "x86_64"): "5acfa3e9ba26b51ae161c83aff278da915b590d22373a424b2ba55b8afe91fcc",
-    ("3.12", "aarch64"): "2d8e17dfd732102cfeb18e0e1fa6769b24caa034e159981129590fe409c7157a",
-    ("3.12", "armv7l"): "d06354ba044efacf6f0a6de3293ca6e5b0ca00c92526919b1aeb6ad0dbb64c43",
-    ("3.13", "x86_64"): "aaca2af2ab4d7b68a712660d1334c0cfd5ec13c0312ccd30c29122d8d0342320",
-    ("3.13", "aarch64"): "985efd78c1c6521b379f7c64c2a25e6a1130f07441d1af8be441aa05260886aa",
-    ("3.13", "armv7l"): "a7878dae5568744a3834e3aa9b099745811b84d6343a3b5bb79535173dc0a066",
-    ("3.14", "x86_64"): "cefba034445d2875408d1fd4d5700ae6731563aeb54dcb39fd8164ab5c457533",
-    ("3.14", "aarch64"): "86dfb106b303fa6a1991f7da42ced3e11576f777be299b3162e06617b6d22542",
-    ("3.14", "armv7l"): "6c9d2888bbee0f3d32aceb9701acd754425cfb5cececc6032280e4018e433faf",
+    ("3.11", "x86_64"): "b1b490d2bd4345cf064f50dbaca19ada9a98b226beb8f3c2a17d39196c1e080a",
+    ("3.11", "aarch64"): "630da9792f196ded530f8a4f97155e703f6eac6f116938e02857eaa90107123e",
+    ("3.11", "armv7l"): "1cc793a402d8ed4df2c2949d661a8f9da93c7d489feb08394b3c81d7b9080634",
+    ("3.12", "x86_64"): "cd332a11067f6b347839bc5f88a350b0bc00437a1e1db7629d66e03a7d4fba56",
+    ("3.12", "aarch64"): "f6ef16a71467610f47734e0621aaf4e7d3ea14e8000ca62999e43a02e25065a0",
+    ("3.12", "armv7l"): "d3d26c3689c47ee467ca8f7eb2c77db5f2ac9728f9685705f0a8c40d1dc488d4",
+    ("3.13", "x86_64"): "611aa9224aa2888f72cb561e68938a16fd6fdfef92a2bbdaee439adf54b61dca",
+    ("3.13", "aarch64"): "6e0b9d535850b27141d953ebeec44a92e6bef5fe4e72987b14527e4942b1e6f9",
+    ("3.13", "armv7l"): "80f22d9f5009648189c6d145747976d562fb3e2805878648ae3d85ed517eca77",
+    ("3.14", "x86_64"): "aaa35bdf0d0e1319bebdeb87b480c990ad47aecf3d76ac20bcfcb4f482907aaa",
+    ("3.14", "aarch64"): "e3f52f9be7062b915c5c45d3d7f91dd757f3e28c9ad4e76d19f8fc75b0c8797e",
+    ("3.14", "armv7l"): "5148957f88c509af49852d85174c2378d7c40cfcb7b231fed348ce570a57bafc",
+    ("3.15", "x86_64"): "9df18f1211e53504f276e17c4f5a4d833ab1a7d18dc33ca61d26cdfeb8d1ded1",
+    ("3.15", "aarch64"): "a2d8699488b6f03face872573a678039f2cf71c87261fe22cbeba82fecf72f27",
+    ("3.15", "armv7l"): "ee48ae6e595fa86a12d7d67494fee209002bad47dc0d3c88f19d28e3c69de689",
 }
 #: What a build may unpack to.
 _MOST_BYTES, _MOST_FILES = 2 * 10**9, 100_000
@@ -83,6 +88,26 @@ def versions(processor: str) -> set[str]:
     """Return the versions that can be had for a processor: those that are here, and the published ones."""
     here = ((build.version, build.processor) for build in stored().items)
     return {version for version, made_for in (*here, *DIGESTS) if made_for == processor}
+
+
+def patch(version: str, processor: str) -> int:
+    """Return the third number of a build's version: that of the one here, else of the published one."""
+    path = _path(version, processor)
+    found = _patch_in(path, path.stat().st_mtime_ns) if path.is_file() else None
+    return _PATCHES.get(version, 0) if found is None else found
+
+
+@functools.cache
+def _patch_in(file: Path, _changed_ns: int) -> int | None:
+    with (
+        contextlib.suppress(OSError, tarfile.TarError, EOFError, zlib.error),
+        BoundedTar.open(file, "r:gz") as archive,
+    ):
+        for member in itertools.islice(archive, _MOST_FILES):
+            if member.name.endswith("/patchlevel.h") and (header := archive.extractfile(member)):
+                found = re.search(rb"PY_MICRO_VERSION\s+(\d{1,3})", header.read(_HEAD_BYTES))
+                return found and int(found[1])
+    return None
 
 
 def get(version: str, processor: str, say: Callable[[str], None]) -> Local:

@@ -109,7 +109,7 @@ def _with_packages(api: Api, bundle: Bundle, uploads: Uploads, reporter: Reporte
         if (needed := bundle.requirements.get(workload.name)) is None:
             continue
         try:
-            workloads[index] = packages(api, workload, needed.asked, uploads, reporter.say)
+            workloads[index] = packages(api, workload, needed.asked, uploads, reporter)
         except SwarmletError as refusal:
             if refusal.code == Code.NO_PACKAGES:
                 faults.append(needed.where.fault(f"{refusal.what}: {refusal.next}"))

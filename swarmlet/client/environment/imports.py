@@ -4,53 +4,127 @@ from __future__ import annotations
 
 import ast
 import importlib.util
+import os
 import sys
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
-_SITES: Final = frozenset({"site-packages", "dist-packages"})
+from swarmlet.client.environment import plugins
+from swarmlet.client.environment.plugins import is_in_sites
+
 #: No index has the client, and its files import what only coordinators and agents need.
 _CLIENT, _CLIENT_NEEDS = "swarmlet", "msgspec"
+#: The functions by which code asks for its plugins.
+ENTRY_POINTS: Final = frozenset({"entry_points", "iter_entry_points"})
+_STANDARD: Final = Path(os.__file__).parent if hasattr(os, "__file__") else Path(sys.base_prefix)
 
 
 class Imports(NamedTuple):
-    """Top-level modules: the names of installed and of missing ones, and the paths of the program's own."""
+    """What code needs.
+
+    Attributes:
+        installed: The top-level modules that are installed.
+        own: The paths of the program's own top-level modules; a namespace package may have several.
+        missing: The top-level modules that are not here.
+        sure: Those of the installed and the missing ones that are imported in any case.
+        descriptions: The files that describe the distributions of own modules, by their paths.
+    """
 
     installed: frozenset[str]
-    own: frozenset[Path]
+    own: Mapping[str, tuple[Path, ...]]
     missing: frozenset[str]
+    sure: frozenset[str]
+    descriptions: Mapping[str, str]
 
 
-def resolve(modules: Iterable[str], beside: Path | None = None, *, only_beside: bool = False) -> Imports:
-    """Return what modules need, with all that own modules import; nothing is imported for that.
+class _Named(NamedTuple):
+    """A module, and whether it is imported in any case."""
 
-    Args:
-        modules: Names such as ``shop.prices``.
-        beside: A folder that is searched first, as that of a script is.
-        only_beside: Whether the path of this Python is left out, as it is not the user's.
-    """
-    installed, own, missing, seen, pending = set[str](), set[Path](), set[str](), set[str](), [*modules]
-    while pending:
-        name = pending.pop()
-        top = name.partition(".")[0]
-        if name in seen or not top or top == "__main__" or top in sys.stdlib_module_names:
-            continue
-        seen.add(name)
-        pending.append(name.rpartition(".")[0])
-        paths = _paths_of(top, beside, only_beside=only_beside)
-        missing.update(() if paths else [top])
-        for path in paths:
-            if top == _CLIENT and not only_beside:
-                own.add(path)
-                installed.add(_CLIENT_NEEDS)
-            elif _SITES & {*path.parts} and not only_beside:
-                installed.add(top)
-            else:
-                own.add(path)
-                pending += _imported_by(name, path)
-    return Imports(frozenset(installed), frozenset(own), frozenset(missing))
+    name: str
+    is_sure: bool
+
+
+class _Search:
+    """Follows imports through the program's own modules."""
+
+    def __init__(self, beside: Path | None, *, only_beside: bool) -> None:
+        self._beside, self._only_beside = beside, only_beside
+        self._installed, self._missing, self._sure = set[str](), set[str](), set[str]()
+        self._own: dict[str, tuple[Path, ...]] = {}
+        self._seen = set[_Named]()
+
+    def result(self, first: Iterable[_Named]) -> Imports:
+        pending, descriptions = [*first], dict[str, str]()
+        while pending:
+            while pending:
+                pending += self._follow(pending.pop())
+            for one in () if self._only_beside else plugins.describing(self._own):
+                descriptions |= plugins.description(one)
+                pending += {_Named(name, is_sure=False) for name in plugins.plugin_modules(one)} - self._seen
+        installed, missing = frozenset(self._installed), frozenset(self._missing)
+        return Imports(installed, self._own, missing, (installed | missing) & self._sure, descriptions)
+
+    def _follow(self, named: _Named) -> Iterator[_Named]:
+        """Note a module, and yield those that it imports."""
+        (name, is_sure), top = named, named.name.partition(".")[0]
+        if named in self._seen:
+            return
+        self._seen.add(named)
+        paths = self._paths_of(top) if top.isidentifier() and top != "__main__" else None
+        if paths is None:
+            return
+        yield _Named(name.rpartition(".")[0], is_sure)
+        self._sure.update([top] if is_sure else [])
+        self._missing.update(() if paths else [top])
+        if top == _CLIENT and paths and not self._only_beside:
+            self._own[top] = tuple(paths)
+            self._installed.add(_CLIENT_NEEDS)
+            return
+        own = tuple(path for path in paths if self._only_beside or not is_in_sites(path))
+        self._installed.update([top] if len(own) < len(paths) else [])
+        self._own |= {top: own} if own else {}
+        for path in own:
+            for other in _imported_by(name, path, with_plugins=not self._only_beside):
+                yield _Named(other.name, is_sure and other.is_sure)
+
+    def _paths_of(self, top: str) -> list[Path] | None:
+        """Return the file of a top-level module, or the folders of a package; ``None`` for a standard one."""
+        beside, is_standard = self._beside, top in sys.stdlib_module_names
+        if beside is not None and (beside / top / "__init__.py").is_file():
+            return [beside / top]
+        if beside is not None and (beside / f"{top}.py").is_file():
+            return [beside / f"{top}.py"]
+        found = [] if self._only_beside else _on_path(top)
+        if is_standard:
+            own = [path for path in found if path.suffix == ".py" or (path / "__init__.py").is_file()]
+            return [path for path in own if not (path.is_relative_to(_STANDARD) or is_in_sites(path))] or None
+        return found or ([beside / top] if beside is not None and any((beside / top).glob("*.py")) else [])
+
+
+def resolve(modules: Iterable[str]) -> Imports:
+    """Return what modules such as ``shop.prices`` need, with all that own ones import. Imports none."""
+    return _Search(None, only_beside=False).result(_Named(name, is_sure=True) for name in modules)
+
+
+def of_script(script: Path, *, only_beside: bool) -> Imports:
+    """Return what a script needs; ``only_beside`` leaves the path of this Python out, as not the user's."""
+    first = _statements(script, "", with_plugins=not only_beside)
+    return _Search(script.parent, only_beside=only_beside).result(first)
+
+
+def is_here(module: str) -> bool:
+    """Return whether this program could import the top-level module of a name."""
+    return bool(_on_path(module.partition(".")[0]))
+
+
+def absolute(module: str, level: int, package: str) -> str:
+    """Return the name that an import with ``level`` leading dots means in a module of ``package``. Pure."""
+    if level and not package:
+        return ""
+    parents = package.split(".")[: package.count(".") + 2 - level] if level else []
+    return ".".join(filter(None, (*parents, module)))
 
 
 def loaded_own() -> list[str]:
@@ -58,34 +132,49 @@ def loaded_own() -> list[str]:
     files = (
         (name, getattr(module, "__dict__", {}).get("__file__")) for name, module in [*sys.modules.items()]
     )
-    outside = (name for name, file in files if isinstance(file, str) and not _SITES & {*Path(file).parts})
+    outside = (name for name, file in files if isinstance(file, str) and not is_in_sites(Path(file)))
     return [name for name in outside if name.partition(".")[0] not in {_CLIENT, *sys.stdlib_module_names}]
 
 
-def in_source(file: Path, package: str = "") -> Iterator[str]:
-    """Yield the modules that a file of ``package`` may import; nothing if it is no Python."""
+class Loaded:
+    """The modules that the program has imported from some files and folders, to notice a reload."""
+
+    def __init__(self, paths: Iterable[str]) -> None:
+        tops = {path.partition("/")[0].removesuffix(".py") for path in paths} - {_CLIENT}
+        names = [name for name in [*sys.modules] if name.partition(".")[0] in tops] if tops else []
+        self._specs = {name: _spec_of(name) for name in names}
+
+    def has_changed(self) -> bool:
+        """Return whether one of them was imported anew."""
+        return any(_spec_of(name) is not spec for name, spec in self._specs.items())
+
+
+def in_source(file: Path) -> Iterator[str]:
+    """Yield the modules that a script may import; nothing if it is no Python."""
+    return (named.name for named in _statements(file, "", with_plugins=True))
+
+
+def _spec_of(name: str) -> object:
+    return getattr(sys.modules.get(name), "__spec__", None)
+
+
+def _statements(file: Path, package: str, *, with_plugins: bool) -> Iterator[_Named]:
     try:
+        source = file.read_bytes()
         with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(file.read_bytes())
+            tree = ast.parse(source)
     except (OSError, SyntaxError, ValueError, RecursionError):
         return
+    at_top, texts = {*map(id, tree.body)}, set[str]()
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
-            yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            parents = package.split(".")[: package.count(".") + 2 - node.level] if node.level else []
-            base = ".".join(filter(None, (*parents, node.module)))
-            yield from (f"{base}.{alias.name}" for alias in node.names if base)
-
-
-def _paths_of(top: str, beside: Path | None, *, only_beside: bool) -> list[Path]:
-    """Return the file of a top-level module, or the folders of a package."""
-    if beside is not None and (beside / top / "__init__.py").is_file():
-        return [beside / top]
-    if beside is not None and (beside / f"{top}.py").is_file():
-        return [beside / f"{top}.py"]
-    found = [] if only_beside else _on_path(top)
-    return found or ([beside / top] if beside is not None and any((beside / top).glob("*.py")) else [])
+            yield from (_Named(alias.name, id(node) in at_top) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and (base := absolute(node.module or "", node.level, package)):
+            yield from (_Named(f"{base}.{alias.name}", id(node) in at_top) for alias in node.names)
+        elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+            texts.add(node.value)
+    if with_plugins and any(name.encode() in source for name in ENTRY_POINTS):
+        yield from (_Named(name, is_sure=False) for name in plugins.modules_of(texts))
 
 
 def _on_path(top: str) -> list[Path]:
@@ -96,13 +185,15 @@ def _on_path(top: str) -> list[Path]:
     if spec is None:
         return []
     places = spec.submodule_search_locations or ([spec.origin or ""] if spec.has_location else [])
-    return [Path(place).absolute() for place in places if place and Path(place).exists()]
+    return [*dict.fromkeys(Path(place).absolute() for place in places if place and Path(place).exists())]
 
 
-def _imported_by(name: str, top_path: Path) -> Iterator[str]:
+def _imported_by(name: str, top_path: Path, *, with_plugins: bool) -> Iterator[_Named]:
+    path, package = top_path.joinpath(*name.split(".")[1:]), name.rpartition(".")[0]
     if top_path.is_file():
-        return in_source(top_path)
-    path = top_path.joinpath(*name.split(".")[1:])
-    if path.is_dir():
-        return in_source(path / "__init__.py", name)
-    return in_source(path.with_name(f"{path.name}.py"), name.rpartition(".")[0])
+        path, package = top_path, ""
+    elif path.is_dir():
+        path, package = path / "__init__.py", name
+    else:
+        path = path.with_name(f"{path.name}.py")
+    return _statements(path, package, with_plugins=with_plugins)

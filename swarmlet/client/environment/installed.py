@@ -1,13 +1,11 @@
-"""Pins requirements to the versions that this program runs with, and packs those that no index has."""
+"""Pins requirements to the versions that this program runs with."""
 
 from __future__ import annotations
 
 import functools
 import sys
-import zipfile
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib import metadata
-from pathlib import Path
 from typing import Final
 
 from swarmlet.system.pip_commands import missing_extra
@@ -34,7 +32,6 @@ _DEVELOPMENT: Final = (
     "test",
     "typ",
 )
-_PURE_WHEEL: Final = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 
 
 def providers(modules: Iterable[str]) -> list[str]:
@@ -77,10 +74,27 @@ def pinned(requirements: Sequence[str], *, with_loaded: bool = False) -> list[st
     return sorted(pins.values())
 
 
-def satisfies(line: str) -> bool:
-    """Return whether a requirement applies to nodes, and an installed distribution satisfies it."""
+def preferred(requirements: Sequence[str]) -> list[str]:
+    """Return the pins of what the satisfied ones among some requirements need, unless these name it."""
+    named = {*map(name_of, requirements)}
+    closure = pinned([line for line in requirements if satisfying(line)])
+    return [line for line in closure if name_of(line) not in named]
+
+
+def satisfying(line: str) -> metadata.Distribution | None:
+    """Return the installed distribution that satisfies a requirement which applies to all nodes."""
     wanted = _parsed(line)
-    return wanted is not None and _applies(wanted, "") and _satisfying(wanted) is not None
+    return _satisfying(wanted) if wanted and not wanted.url and _applies(wanted, "") else None
+
+
+def needs(line: str) -> set[str]:
+    """Return the names of what an installed requirement may need on some node, be it installed or not."""
+    wanted, found = _parsed(line), satisfying(line)
+    needed = filter(None, map(_parsed, (found.requires or ()) if found else ()))
+    extras = ("", *wanted.extras) if wanted else ()
+    return {
+        canonicalize_name(one.name) for one in needed if any(_applies(one, extra, any) for extra in extras)
+    }
 
 
 def name_of(line: str) -> str:
@@ -89,6 +103,7 @@ def name_of(line: str) -> str:
     return canonicalize_name(wanted.name) if wanted else ""
 
 
+@functools.lru_cache(maxsize=8192)
 def _parsed(line: str) -> Requirement | None:
     try:
         return Requirement(line)
@@ -131,50 +146,9 @@ def _dependencies(wanted: Requirement, loaded: Sequence[str]) -> Iterator[Requir
     for needed in filter(None, map(_parsed, found.requires or ())):
         extras = ("", *wanted.extras, *(optional if canonicalize_name(needed.name) in loaded else ()))
         if any(_applies(needed, extra) for extra in extras) and _satisfying(needed):
-            needed.marker = None
-            yield needed
+            yield Requirement(str(needed).partition(";")[0])
 
 
-def _applies(wanted: Requirement, extra: str) -> bool:
+def _applies(wanted: Requirement, extra: str, on: Callable[[Iterable[bool]], bool] = all) -> bool:
     nodes = ({**_LINUX, "platform_machine": name, "extra": extra} for name in ("x86_64", "aarch64"))
-    return wanted.marker is None or all(map(wanted.marker.evaluate, nodes))
-
-
-def is_from_elsewhere(name: str) -> bool:
-    """Return whether a distribution was installed from a folder, a repository or a file."""
-    found = _distribution(name) if name else None
-    return found is not None and found.read_text("direct_url.json") is not None
-
-
-def as_wheel(name: str, folder: Path) -> Path | None:
-    """Pack an installed distribution into ``folder``; ``None`` if it is missing or not pure Python.
-
-    The same files always make the same wheel. Of an editable one only the description is packed.
-    """
-    found = _distribution(name)
-    files = found and found.files
-    if found is None or not files or any(file.suffix in {".so", ".pyd", ".dylib"} for file in files):
-        return None
-    stem = f"{canonicalize_name(name).replace('-', '_')}-{Version(found.version).public}"
-    descriptions = {
-        "METADATA": (found.read_text("METADATA") or found.read_text("PKG-INFO") or "").replace(
-            f"Version: {found.version}\n", f"Version: {Version(found.version).public}\n", 1
-        ),
-        "entry_points.txt": found.read_text("entry_points.txt") or "",
-        "WHEEL": _PURE_WHEEL,
-        "RECORD": "",
-    }
-    with zipfile.ZipFile(wheel := folder / f"{stem}-py3-none-any.whl", "w") as archive:
-        for file in sorted(filter(_is_content, files)):
-            archive.writestr(zipfile.ZipInfo(file.as_posix()), file.read_binary(), zipfile.ZIP_DEFLATED)
-        for file_name, text in descriptions.items():
-            archive.writestr(zipfile.ZipInfo(f"{stem}.dist-info/{file_name}"), text)
-    return wheel
-
-
-def _is_content(file: metadata.PackagePath) -> bool:
-    first = file.parts[0]
-    is_other = (
-        first == ".." or first.startswith("__editable__") or first.endswith((".dist-info", ".egg-info"))
-    )
-    return not is_other and file.suffix not in {".pyc", ".pth"} and Path(str(file.locate())).is_file()
+    return wanted.marker is None or on(map(wanted.marker.evaluate, nodes))

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Callable, Iterable
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 from swarmlet.client import folder_archive
 from swarmlet.client.folder_archive import FolderEntry
-from swarmlet.client.uploads import Local, from_entries, look
+from swarmlet.client.uploads import Local, from_bytes, from_entries, look
 from swarmlet.errors import Code, error
 
 #: Bytes of a package above which its largest files are named, and above which it is refused.
@@ -20,17 +21,45 @@ _NAMED: Final = 3
 _COMPILED: Final = (".so", ".pyd", ".dylib")
 
 
-def packed(paths: Iterable[Path], warn: Callable[[str], None]) -> list[Local]:
-    """Return modules and packages under their own names; packages without what git ignores.
+def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[str], None]) -> list[Local]:
+    """Return top-level modules and packages under their names; packages without what git ignores.
 
     Raises:
         SwarmletError: ``SWL-595``: a package is too large. ``SWL-400``: a module cannot be read.
     """
-    named = {path.name: path for path in sorted(paths)}
-    return [_package(path, warn) if path.is_dir() else look(path, name) for name, path in named.items()]
+    found = []
+    for name, paths in sorted(modules.items()):
+        if paths[0].is_file():
+            found.append(look(paths[0], name + "".join(paths[0].suffixes)))
+        else:
+            found += _merged(paths, name, warn)
+    return found
 
 
-def _package(folder: Path, warn: Callable[[str], None]) -> Local:
+def described(descriptions: Mapping[str, str]) -> list[Local]:
+    """Return the files that describe distributions, from their texts."""
+    return [from_bytes(text.encode(), path) for path, text in sorted(descriptions.items())]
+
+
+def _merged(paths: Sequence[Path], target: str, warn: Callable[[str], None]) -> Iterator[Local]:
+    """Yield the folders of a namespace package as one; as for an import, the first one with a name counts."""
+    regular = [path for path in paths if not path.is_dir() or (path / "__init__.py").exists()]
+    if regular or len(paths) == 1:
+        first = (regular or paths)[0]
+        yield _package(first, target, warn) if first.is_dir() else look(first, target)
+        return
+    children = defaultdict[str, list[Path]](list)
+    for child in (child for path in paths for child in sorted(path.iterdir()) if _is_shown(child.name)):
+        children[child.name] += [child] if child.is_dir() or child.suffix == ".py" else []
+    for name, same in sorted(children.items()):
+        yield from _merged(same, f"{target}/{name}", warn) if same else ()
+
+
+def _is_shown(name: str) -> bool:
+    return name[0] != "." and name not in folder_archive.LEFT_OUT
+
+
+def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
     files = _files(folder)
     if compiled := [file for file in files if file.path.endswith(_COMPILED)]:
         files = [file for file in files if not file.path.endswith(_COMPILED)]
@@ -46,22 +75,32 @@ def _package(folder: Path, warn: Callable[[str], None]) -> Local:
             raise error(Code.NOT_SENT, subject=f"the package {folder}", detail=detail, hint=hint)
         warn(f"the package {folder} is sent to the nodes: {detail}")
     parents = {parent.as_posix() for file in files for parent in Path(file.path).parents[:-1]}
-    return from_entries(
-        folder, sorted([*files, *(FolderEntry(path, 0o40755) for path in parents)]), folder.name
-    )
+    return from_entries(folder, sorted([*files, *(FolderEntry(path, 0o40755) for path in parents)]), target)
 
 
 def _files(folder: Path) -> list[FolderEntry]:
     """Return the files of a package that are neither hidden nor ignored; ignored modules still count."""
     found = []
-    for parent, folders, names in os.walk(folder):
-        folders[:] = [name for name in folders if name[0] != "." and name not in folder_archive.LEFT_OUT]
+    for parent, folders, names in os.walk(folder, followlinks=True):
+        way = [Path(parent), *Path(parent).parents[: len(Path(parent).relative_to(folder).parts)]]
+        folders[:] = [
+            name for name in folders if _is_shown(name) and not _leads_back(Path(parent, name), way)
+        ]
         found += [Path(parent, name) for name in names if name[0] != "." and Path(parent, name).is_file()]
     relative = {file.relative_to(folder).as_posix(): file.stat() for file in found}
-    ignored = _ignored(folder, [path for path in relative if not path.endswith(".py")])
+    real = folder.resolve()  # git takes no path behind a link
+    data = (path for path in relative if not path.endswith(".py"))
+    ignored = _ignored(
+        folder, [path for path in data if (real / path).parent.resolve() == (real / path).parent]
+    )
     return [
         FolderEntry(path, one.st_mode, one.st_size) for path, one in relative.items() if path not in ignored
     ]
+
+
+def _leads_back(path: Path, way: Iterable[Path]) -> bool:
+    """Return whether a link leads to a folder that holds one on the way to it, so that a walk has no end."""
+    return path.is_symlink() and any(one.resolve().is_relative_to(path.resolve()) for one in way)
 
 
 def _ignored(folder: Path, paths: list[str]) -> set[str]:

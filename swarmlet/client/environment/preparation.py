@@ -6,34 +6,47 @@ import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
-from swarmlet.client.deploy import python_builds
-from swarmlet.client.environment import imports, own_files, package_cache, requirement_sources
-from swarmlet.client.environment.script_needs import needs_of
+from swarmlet.client.deploy import python_builds, wheel_files
+from swarmlet.client.environment import imports, own_files, package_cache, plugins, requirement_sources
+from swarmlet.client.environment.package_cache import Choice
+from swarmlet.client.environment.script_needs import needs_of, warn_of_lacking
 from swarmlet.client.reporter import Reporter
-from swarmlet.client.uploads import Local, Uploads, bring
-from swarmlet.errors import Code, error
-from swarmlet.manifests.deploy_file.requirements import Requirements
-from swarmlet.model.interpreter import is_requirements_file
+from swarmlet.client.uploads import Local, Uploads, bring, look
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.manifests.deploy_file.requirements import Locked, Requirements
 from swarmlet.model.uploads import InterpreterView
 from swarmlet.model.workload import Kind
-from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
+
+if TYPE_CHECKING:
+    from swarmlet.client.environment.own_packages import OwnPackages
 
 #: Pickled functions run only on the minor version that made them.
 VERSION: Final = f"{sys.version_info.major}.{sys.version_info.minor}"
-_PINNED: Final = re.compile(r"[\w.-]+(\[.*\])?==[\w.!]+( ;.*)?")
+_PINNED: Final = re.compile(r"[\w.-]+(\[.*\])?==[\w.!+]+( ;.*)?")
 
 
 class Environment(NamedTuple):
-    """The requirements of a program, their origin in words, and its own modules."""
+    """What a program needs.
+
+    Attributes:
+        requirements: Its packages.
+        origin: Where they are named, in words.
+        locked: Those of them that a lock names.
+        files: Its own modules.
+        imported: The other top-level modules that it imports in any case.
+    """
 
     requirements: tuple[str, ...]
     origin: str
+    locked: tuple[Locked, ...]
     files: tuple[Local, ...]
+    imported: frozenset[str]
 
     def covers(self, other: Environment) -> bool:
         """Return whether this environment has all that another one has, in the same versions."""
@@ -61,12 +74,29 @@ def environment_of(
     Raises:
         SwarmletError: An own module or a list of requirements cannot be read.
     """
+    modules = [*modules]
     needed = imports.resolve(modules)
-    source = requirement_sources.chosen(requirements, _main_file(), needed.installed, reporter.warn)
-    return Environment(*source, tuple(own_files.packed(needed.own, reporter.warn)))
+    source = requirement_sources.chosen(
+        requirements, main_file(), needed.installed, reporter.warn, needed.missing
+    )
+    if editable := _editable_modules(source.requirements) - needed.own.keys():
+        needed = imports.resolve([*modules, *editable])._replace(sure=needed.sure)
+    files = (*own_files.packed(needed.own, reporter.warn), *own_files.described(needed.descriptions))
+    return Environment(*source, files, needed.sure)
 
 
-def _main_file() -> Path | None:
+def _editable_modules(requirements: Sequence[str]) -> set[str]:
+    """Return the top-level modules of the editable installs among some requirements."""
+    if not requirements:
+        return set()
+    from swarmlet.client.environment import installed  # noqa: PLC0415 - only packages need it
+
+    found = filter(None, map(installed.satisfying, requirements))
+    names = (name for one in found if plugins.is_editable(one) for name in plugins.top_modules(one))
+    return {name for name in names if imports.is_here(name)}
+
+
+def main_file() -> Path | None:
     """Return the user's script; ``None`` in a notebook, or under an installed program such as pytest."""
     file = getattr(sys.modules.get("__main__"), "__file__", None)
     path = Path(file).absolute() if isinstance(file, str) else Path()
@@ -98,12 +128,14 @@ def with_needs_of(
         SwarmletError: As :func:`prepare`.
     """
     taken, has_requirements = [file.path for file in request.files], "requirements" in fields
-    files, packages = needs_of(
+    files, packages, imported = needs_of(
         script, taken, reporter.warn, has_requirements=has_requirements, is_library=True
     )
     if packages is not None:  # their versions are known to have wheels only for this Python
         version = str(fields.get("python_version", VERSION))
-        return prepare(api, request, Environment(*packages, files), reporter, version).request
+        return prepare(api, request, Environment(*packages, files, imported), reporter, version).request
+    if not request.packages:
+        warn_of_lacking(imported, (), request, reporter.warn)
     for file in files:
         bring(api, file)
     return replace(request, files=(*request.files, *(file.request for file in files)))
@@ -127,54 +159,88 @@ def prepare(
     request = replace(request, files=(*request.files, *(file.request for file in environment.files)))
     nodes = api.deployments.interpreters(request).items
     if not nodes:
-        hint = "join one, or change the constraints;  stratoswarm nodes ls -o wide  shows the nodes"
-        raise error(Code.NO_PACKAGES, detail="there is no node that this could run on", hint=hint)
+        from swarmlet.client.deploy.packages import without_nodes  # noqa: PLC0415 - loads what runs pip
+
+        raise without_nodes(api, "there is no node")
     if environment.requirements:
         reporter.say(f"takes {len(environment.requirements)} packages from {environment.origin}")
     for file in environment.files:
         bring(api, file)
-    bundles = _bundles(api, Requirements(environment.requirements, version), nodes, reporter)
-    return Prepared(replace(request, packages=bundles), nodes)
+    asked = Requirements(environment.requirements, version, locked=environment.locked)
+    choice = _with_installed(api, asked, nodes, reporter)
+    warn_of_lacking(environment.imported, choice.modules, request, reporter.warn)
+    return Prepared(replace(request, packages=choice.bundles), nodes)
 
 
-def _bundles(
+def _with_installed(
     api: Api, asked: Requirements, nodes: Sequence[InterpreterView], reporter: Reporter
-) -> package_cache.Bundles:
-    """Return the uploaded packages for all nodes: those of an earlier run, or new ones.
+) -> Choice:
+    """Return the uploaded packages; what they need has its installed version, if all of them allow it."""
+    if not asked.packages:
+        return _chosen(api, asked, nodes, reporter, None)
+    from swarmlet.client.environment import installed  # noqa: PLC0415 - only packages need it
 
-    A pure package of which the indexes have no wheel is packed from its installed files.
-    """
-    uploads = Uploads(".")
-    lines = [_local_wheel(line, uploads, if_from_elsewhere=True) or line for line in asked.packages]
-    is_fixed = all(_PINNED.fullmatch(line) or line.endswith(".whl") for line in lines)
+    is_complete = asked.locked or all(map(installed.satisfying, asked.packages))
+    if not is_complete and (preferred := installed.preferred(asked.packages)):
+        try:
+            return _with_own(api, asked._replace(packages=(*asked.packages, *preferred)), nodes, reporter)
+        except SwarmletError as failure:
+            if failure.code != Code.NO_PACKAGES:
+                raise
+        choice = _with_own(api, asked, nodes, reporter)
+        reporter.warn("the requirements rule out some installed versions of what they need; pip chose others")
+        return choice
+    return _with_own(api, asked, nodes, reporter)
+
+
+def _with_own(api: Api, asked: Requirements, nodes: Sequence[InterpreterView], reporter: Reporter) -> Choice:
+    """Return the uploaded packages, with the pure ones that are packed here."""
+    from swarmlet.client.environment.own_packages import OwnPackages  # noqa: PLC0415 - as above
+
+    own = OwnPackages(Uploads("."), reporter.warn)
+    is_same = asked.python_version == VERSION
+    for_pip, wheels = own.split(asked.packages, is_locked=bool(asked.locked), is_same_python=is_same)
+    choice = _chosen(api, asked._replace(packages=for_pip), nodes, reporter, own)
+    packed = [look(wheel, wheel.name) for wheel in wheels]
+    for file in packed:
+        bring(api, file)
+    names = {wheel_files.name_of(wheel.name).name for wheel in wheels}
+
+    def joined(bundle: PackagesRequest) -> PackagesRequest:
+        others = (
+            one for one in bundle.files if one.unpack or wheel_files.name_of(one.path).name not in names
+        )
+        return replace(bundle, files=(*others, *(file.request for file in packed)))
+
+    return Choice(
+        tuple(map(joined, choice.bundles)), choice.modules.union(*map(wheel_files.modules_in, wheels))
+    )
+
+
+def _chosen(
+    api: Api,
+    asked: Requirements,
+    nodes: Sequence[InterpreterView],
+    reporter: Reporter,
+    own: OwnPackages | None,
+) -> Choice:
+    """Return the uploaded packages that pip chooses for all nodes: those of an earlier run, or new ones."""
+    locked = [one for one in asked.locked if one.line in asked.packages]
+    is_fixed = all(_PINNED.fullmatch(line) or package_cache.has_wheel(line) for line in asked.packages)
+    is_fixed = is_fixed and not any(one.source.startswith("file:") for one in locked)
+    groups = [(group.abi, group.platform, group.glibc, group.patch) for group in nodes]
+    stamps = own.stamps(asked.packages) if own and is_fixed else []
     key = package_cache.key_of(
-        [
-            Path(line).read_bytes() if line.endswith(".whl") and Path(line).is_file() else line
-            for line in lines
-        ],
-        asked.python_version,
-        [(group.abi, group.platform, group.glibc) for group in nodes],
-        python_builds.stored(),
+        asked.packages, locked, stamps, asked.python_version, groups, python_builds.stored()
     )
     if is_fixed and (known := package_cache.load(api, key)) is not None:
         return known
-    from swarmlet.client.deploy.packages import for_nodes  # noqa: PLC0415 - a second run needs no pip
+    from swarmlet.client.deploy.packages import for_nodes, modules_of  # noqa: PLC0415 - a second run needs no pip
 
-    asked = asked._replace(packages=tuple(lines))
-    bundles = for_nodes(nodes, asked, uploads, reporter.say, lambda line: _local_wheel(line, uploads))
+    uploads = Uploads(".")
+    bundles = for_nodes(nodes, asked, uploads, reporter.say, own)
     uploads.bring(api)
+    choice = Choice(bundles, frozenset(modules_of(bundles, uploads)))
     if is_fixed:
-        package_cache.store(key, bundles)
-    return bundles
-
-
-def _local_wheel(line: str, uploads: Uploads, *, if_from_elsewhere: bool = False) -> str:
-    """Return the path of a wheel of the installed package that satisfies a requirement, or nothing."""
-    if is_requirements_file(line):
-        return ""
-    from swarmlet.client.environment import installed  # noqa: PLC0415 - only packages need it
-
-    name = installed.name_of(line)
-    if not installed.satisfies(line) or (if_from_elsewhere and not installed.is_from_elsewhere(name)):
-        return ""
-    return str(installed.as_wheel(name, uploads.temporary_folder()) or "")
+        package_cache.store(key, choice)
+    return choice

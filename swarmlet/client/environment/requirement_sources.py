@@ -2,35 +2,35 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
-import subprocess
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarmlet.errors import Code, error, usage_error
+from swarmlet.client.deploy import uv_locks
+from swarmlet.client.deploy.wheel_files import normal_name
+from swarmlet.errors import usage_error
+from swarmlet.manifests.deploy_file.requirements import Locked, Requirements, requirements_of
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
-_EXPORT: Final = (
-    "export", "--frozen", "--no-dev", "--no-hashes", "--no-header", "--no-emit-workspace", "--prune=swarmlet",
-)  # fmt: skip
-#: A line of ``uv export`` for a package of an index, without the local part of its version; or for a URL.
-_LOCKED: Final = re.compile(r"^(?:([\w.-]+==[\w.!]+)(?:\+[\w.]+)?( ;.*)?|([\w.-]+ @ .+))$", re.MULTILINE)
 
 
 class Source(NamedTuple):
-    """The requirements of a program, and their origin in words."""
+    """The requirements of a program, their origin in words, and those of them that a lock names."""
 
     requirements: tuple[str, ...]
     origin: str
+    locked: tuple[Locked, ...] = ()
 
 
 def chosen(
-    given: Sequence[str] | None, script: Path | None, modules: Collection[str], warn: Callable[[str], None]
+    given: Sequence[str] | None,
+    script: Path | None,
+    modules: Collection[str],
+    warn: Callable[[str], None],
+    missing: Collection[str] = (),
 ) -> Source:
     """Return the first source that names packages, pinned to the installed versions where these fit.
 
@@ -39,21 +39,57 @@ def chosen(
         script: The file of the program, if it has one.
         modules: The installed top-level modules that the code for the nodes imports.
         warn: Takes a warning.
+        missing: The top-level modules that it imports, and that this Python does not have.
 
     Raises:
-        SwarmletError: ``SWL-400``: the script's block is faulty. ``SWL-406``: uv cannot read its lock.
+        SwarmletError: ``SWL-400``: the script's block is faulty. ``SWL-406``: uv cannot read a lock.
     """
     if given is not None:
         return Source(_pinned(given), "requirements")
-    if script is not None and (listed := of_script(script)) is not None:
-        return Source(_pinned(listed), f"the block of {script.name}")
-    if (locked := _of_lock(script.parent if script else Path.cwd(), warn)) is not None:
-        return Source(locked, "uv.lock")
+    asked = None if script is None else _of_block(script, warn)
+    if script is not None and asked is not None:
+        locked = asked.script and uv_locks.of_script(asked.script, Path(), warn)
+        origin = f"the block of {script.name}"
+        return (
+            Source(_pinned(asked.packages), origin)
+            if locked is None
+            else _with_imported(locked, origin, modules, warn)
+        )
+    return without_block(script.parent if script else Path.cwd(), modules, warn, missing)
+
+
+def without_block(
+    folder: Path, modules: Collection[str], warn: Callable[[str], None], missing: Collection[str]
+) -> Source:
+    """Return the packages of a program in ``folder`` that names none itself; else as :func:`chosen`."""
+    locked = uv_locks.of_project(folder, missing, warn)
+    return _with_imported(locked or (), "this environment" if locked is None else "uv.lock", modules, warn)
+
+
+def has_block(script: Path) -> bool:
+    """Return whether a script has a block, also a faulty one."""
+    try:
+        return metadata(_beginning(script).decode(errors="replace")) is not None
+    except ValueError:
+        return True
+
+
+def _with_imported(
+    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[str], None]
+) -> Source:
+    """Return the packages of a lock, and the installed ones that the code imports and the lock lacks."""
+    lines = tuple(one.line for one in locked)
     if not modules:
-        return Source((), "this environment")
+        return Source(lines, origin, locked)
     from swarmlet.client.environment import installed  # noqa: PLC0415 - reading packages takes a while
 
-    return Source(tuple(installed.pinned(installed.providers(modules), with_loaded=True)), "this environment")
+    imported, named = installed.providers(modules), {one.name for one in locked}
+    for name in named.intersection(imported):
+        own = [one for one in locked if one.name == name]
+        if not any(installed.satisfying(one._replace(marker="").line) for one in own):
+            warn(f"nodes get {name} {own[0].version} of {origin}, and this program runs with another version")
+    further = installed.pinned([name for name in imported if name not in named], with_loaded=True)
+    return Source((*lines, *(line for line in further if normal_name(line) not in named)), origin, locked)
 
 
 def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
@@ -64,35 +100,20 @@ def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
     return tuple(installed.pinned(others))
 
 
-def of_script(script: Path) -> tuple[str, ...] | None:
-    """Return the dependencies in the block of a script, if it has one; raise ``SWL-400`` for its faults."""
+def _of_block(script: Path, warn: Callable[[str], None]) -> Requirements | None:
+    """Return what the block of a script asks for, if it has one; raise ``SWL-400`` for its faults."""
     try:
-        with script.open("rb") as file:
-            block = metadata(file.read(MOST_SCRIPT_BYTES).decode(errors="replace"))
-    except OSError:
-        return None
+        asked = requirements_of(None, "", _beginning(script), str(script))
     except ValueError as fault:
         raise usage_error(f"{script}: {fault}", "correct the  # /// script  block of that file") from None
-    return block and block.dependencies
+    if asked.warning:
+        warn(asked.warning)
+    return asked if has_block(script) else None
 
 
-def _of_lock(folder: Path, warn: Callable[[str], None]) -> tuple[str, ...] | None:
-    """Return the packages of the nearest ``uv.lock`` in or above a folder; ``None`` without one.
-
-    Raises:
-        SwarmletError: ``SWL-406``: uv cannot read it.
-    """
-    lock = next(filter(Path.is_file, (place / "uv.lock" for place in (folder, *folder.parents))), None)
-    if lock is None:
-        return None
-    uv = os.environ.get("UV") or shutil.which("uv")
-    if uv is None:
-        warn(f"{lock} is not used, as uv is not on the PATH")
-        return None
-    done = subprocess.run(
-        [uv, *_EXPORT], cwd=folder, capture_output=True, text=True, errors="replace", check=False
-    )
-    if done.returncode:
-        detail = f"uv cannot read {lock}: {' '.join(done.stderr.split())[:300]}"
-        raise error(Code.NO_PACKAGES, detail=detail, hint="run  uv lock,  or name the requirements")
-    return tuple("".join(parts) for parts in _LOCKED.findall(done.stdout))
+def _beginning(script: Path) -> bytes:
+    try:
+        with script.open("rb") as file:
+            return file.read(MOST_SCRIPT_BYTES)
+    except OSError:
+        return b""

@@ -4,19 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from swarmlet.client.environment import imports, own_files, requirement_sources
 from swarmlet.client.environment.requirement_sources import Source
 from swarmlet.client.uploads import Local
 from swarmlet.manifests.deploy_file.requirements import MAIN
+from swarmlet.model.names import few
+from swarmlet.model.workload_requests import SubmitRequest
+
+_NAMED: Final = 5
 
 
 class ScriptNeeds(NamedTuple):
-    """The own modules of a script, and its packages unless it names them itself or needs none."""
+    """What a script needs.
+
+    Attributes:
+        files: Its own modules.
+        packages: Its packages, unless it names them itself or needs none.
+        imported: The other top-level modules that it imports in any case.
+    """
 
     files: tuple[Local, ...]
     packages: Source | None
+    imported: frozenset[str]
 
 
 def needs_of(
@@ -40,14 +51,23 @@ def needs_of(
         SwarmletError: A module is too large, or ``uv.lock`` cannot be read.
     """
     main = (script / MAIN if script.is_dir() else script).absolute()
-    needed = imports.resolve(imports.in_source(main), main.parent, only_beside=not is_library)
-    outside = (path for path in needed.own if not path.is_relative_to(script.absolute()))
-    files = tuple(own_files.packed((path for path in outside if path.name not in taken), warn))
-    if (
-        has_requirements
-        or not (needed.installed or needed.missing)
-        or requirement_sources.of_script(main) is not None
-    ):
-        return ScriptNeeds(files, None)
-    source = requirement_sources.chosen(None, main, needed.installed, warn)
-    return ScriptNeeds(files, source if source.requirements else None)
+    needed, inside = imports.of_script(main, only_beside=not is_library), script.absolute()
+    outside = {name: paths for name, paths in needed.own.items() if not paths[0].is_relative_to(inside)}
+    own = own_files.packed(
+        {name: paths for name, paths in outside.items() if paths[0].name not in taken}, warn
+    )
+    files = (*own, *own_files.described(needed.descriptions))
+    if has_requirements or not (needed.installed or needed.missing) or requirement_sources.has_block(main):
+        return ScriptNeeds(files, None, needed.sure)
+    source = requirement_sources.without_block(main.parent, needed.installed, warn, needed.missing)
+    return ScriptNeeds(files, source if source.requirements else None, needed.sure)
+
+
+def warn_of_lacking(
+    imported: Collection[str], provided: Collection[str], request: SubmitRequest, warn: Callable[[str], None]
+) -> None:
+    """Warn of top-level modules that neither the packages nor the files of a workload have."""
+    in_files = {file.path.partition("/")[0].partition(".")[0] for file in request.files}
+    if lacking := sorted({*imported} - {*provided, *in_files}):
+        names = few(lacking, _NAMED)
+        warn(f"the nodes will lack {names}: the code imports that, and none of its requirements has it")

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 import re
 import selectors
 import socket
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from swarmlet.client.functions.outcomes import death_of
 from swarmlet.client.functions.pickling import Function
+from swarmlet.client.functions.pieces import Pickled, Sent
+from swarmlet.client.functions.session import Session
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.functions.worker.wire import Kind
 from swarmlet.client.transport import Joined
@@ -25,6 +29,8 @@ _LONGEST_LINE: Final = 64 * 1024
 _PIECE: Final = 64 * 1024
 #: Frames that are read between two calls; a thread on the node may print without end.
 _MOST_PENDING: Final = 100
+#: The sessions whose processes a worker keeps beside the one that it serves.
+_MOST_PAUSED: Final = 3
 
 
 class DiedError(ConnectionError):
@@ -33,6 +39,14 @@ class DiedError(ConnectionError):
     def __init__(self, why: Why) -> None:
         super().__init__(why.reason)
         self.why = why
+
+
+@dataclass
+class _Process:
+    """The process of a session on a worker, with its pieces and its function."""
+
+    pieces: Sent
+    function: Function | None = None
 
 
 class _Socket(io.RawIOBase):
@@ -66,7 +80,9 @@ class Connection:
         self._stream = io.BufferedRWPair(raw, raw, _PIECE)  # type: ignore[type-var]
         self._node = node
         self._show = show
-        self._function: Function | None = None
+        #: The pieces of the process that forks the others, and those by their sessions; the last one serves.
+        self._inherited = Sent()
+        self._processes: dict[Session, _Process] = {}
         self._begun: dict[int, bytes] = {Kind.OUT: b"", Kind.ERR: b""}
         self._closing = threading.Lock()
 
@@ -75,22 +91,51 @@ class Connection:
         wire.authenticate(self._stream, key, is_client=True)
         wire.receive(self._stream)
 
+    def choose(
+        self, session: Session, first: Iterable[Function], waiting: Collection[Session], *, is_json: bool
+    ) -> bool:
+        """Let the process of a session take the next calls; return whether it is new.
+
+        Args:
+            session: The session.
+            first: The functions with which it begins. Their pieces stay for later sessions.
+            waiting: The sessions that have waiting calls. They keep their processes, as open ones do.
+            is_json: Whether its results are JSON.
+        """
+        if session is next(reversed(self._processes), None):
+            return False
+        if self._processes:
+            wire.send(self._stream, Kind.PAUSE, ())
+        process = self._processes.pop(session, None)
+        others = [one for one in self._processes if one.is_open or one in waiting][-_MOST_PAUSED:]
+        if process is None:
+            self._send_pieces(self._inherited, (function.pickled for function in first))
+        self._processes = {one: self._processes[one] for one in others}
+        self._processes[session] = process or _Process(Sent(self._inherited))
+        request = {"number": session.number, "others": [one.number for one in others], "is_json": is_json}
+        body = json.dumps(request | {"surroundings": session.surroundings})
+        wire.send(self._stream, Kind.SESSION, [body.encode()])
+        return process is None
+
     def initialize(self, initializer: Function) -> tuple[int, memoryview]:
-        """Call the initializer, and return the frame of its outcome."""
-        wire.send(self._stream, Kind.INITIALIZE, [initializer.pickled])
+        """Call the initializer in a new process, and return the frame of its outcome."""
+        wire.send(self._stream, Kind.INITIALIZE, initializer.pickled.frame())
         return self._results(1)[0]
 
-    def call(
-        self, function: Function, arguments: Sequence[wire.Bytes], *, is_json: bool
-    ) -> list[tuple[int, memoryview]]:
+    def call(self, function: Function, arguments: Sequence[Pickled]) -> list[tuple[int, memoryview]]:
         """Make calls, and return the frames of their outcomes: those of the first ones, and at least one."""
-        if function != self._function:
-            wire.send(self._stream, Kind.JSON_FUNCTION if is_json else Kind.FUNCTION, [function.pickled])
-            self._function = function
-        wire.send(
-            self._stream, Kind.CALLS, [part for one in arguments for part in wire.frame(Kind.VALUE, one)]
-        )
+        process = next(reversed(self._processes.values()))
+        self._send_pieces(process.pieces, (function.pickled, *arguments))
+        if function != process.function:
+            kind = Kind.FRESH_FUNCTION if function.is_fresh else Kind.FUNCTION
+            wire.send(self._stream, kind, function.pickled.frame())
+            process.function = function
+        wire.send(self._stream, Kind.CALLS, [part for one in arguments for part in one.frame()])
         return self._results(len(arguments))
+
+    def _send_pieces(self, sent: Sent, needed: Iterable[Pickled]) -> None:
+        for kind, parts in sent.frames(needed):
+            wire.send(self._stream, kind, parts)
 
     def read_pending(self) -> None:
         """Read the frames that an idle worker has sent, and so learn whether it is still there."""

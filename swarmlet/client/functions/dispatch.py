@@ -1,7 +1,7 @@
 """Decides which calls a worker gets next, and what becomes of those of a lost one. Pure.
 
 Workers ask for calls when they are idle, so a fast one gets more. A chunk doubles while its calls are short.
-When nothing waits, a fast worker repeats the calls that a slow node holds, and the first result counts.
+When nothing waits, a fast worker repeats the calls of a ``map`` that a node holds which was measured as slow.
 """
 
 from __future__ import annotations
@@ -9,16 +9,27 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, NamedTuple
 
-from swarmlet.client.functions.worker.wire import CHUNK_BYTES, Bytes
+from swarmlet.client.functions.pieces import Pickled
+from swarmlet.client.functions.worker.wire import CHUNK_BYTES
 
 #: A chunk grows while it takes less than this many seconds, up to this many calls.
 _CHUNK_S, _MOST_CALLS = 0.1, 256
 #: A chunk is repeated after this many seconds, and this many times what the idle worker would need.
 _OVERDUE_S, _OVERDUE_TIMES = 1.0, 2.0
-#: A node is slow if its calls take this many times as long.
-_SLOWER: Final = 1.5
+#: A node is slow if it has finished so many chunks, and even its quickest call took this many times the mean
+#: of another node. One long input among short ones says nothing about its node.
+_MEASURED, _SLOWER = 2, 2.0
+
+
+class Spent(NamedTuple):
+    """What a node has finished: chunks, their seconds and calls, and the least seconds of a call."""
+
+    chunks: int = 0
+    seconds: float = 0.0
+    calls: int = 0
+    least_s: float = float("inf")
 
 
 @dataclass(eq=False)
@@ -29,22 +40,31 @@ class Job:
         function: What workers call.
         retries: How often a call may run again.
         node: The only node for its calls; empty for any.
+        session: The ``map`` or executor that it belongs to.
+        repeats: Whether calls that a slow node holds may be repeated.
         is_paused: Whether new calls wait, as too many results are not taken yet.
         waiting: The calls that no worker has.
-        spent: The seconds and the number of the calls that each node has finished.
+        spent: What each node has finished.
     """
 
     function: Any
     retries: int
     node: str = ""
+    session: Any = None
+    repeats: bool = True
     is_paused: bool = False
     waiting: deque[Call] = field(default_factory=deque)
-    spent: dict[str, tuple[float, int]] = field(default_factory=dict)
+    spent: dict[str, Spent] = field(default_factory=dict)
 
     def pace(self, node: str) -> float | None:
         """Return the mean seconds of a call on a node, if it has finished any."""
-        seconds, count = self.spent.get(node, (0.0, 0))
-        return seconds / count if count else None
+        spent = self.spent.get(node)
+        return spent.seconds / spent.calls if spent else None
+
+    def is_slow(self, node: str, pace: float) -> bool:
+        """Return whether a node was measured as slow beside one whose calls take ``pace`` seconds."""
+        spent = self.spent.get(node, Spent())
+        return spent.chunks >= _MEASURED and spent.least_s > _SLOWER * pace
 
 
 @dataclass(eq=False, slots=True)
@@ -66,7 +86,7 @@ class Call:
 
     job: Job
     subject: str
-    arguments: Bytes
+    arguments: Pickled
     finish: Callable[[Any], None]
     begin: Callable[[], bool] = lambda: True
     is_done: bool = False
@@ -107,11 +127,15 @@ class Dispatcher:
         everywhere = (*(job.waiting for job in self._jobs), *(worker.chunk for worker in self._busy))
         return [*dict.fromkeys(call for calls in everywhere for call in calls if not call.is_done)]
 
+    def sessions(self) -> set[Any]:
+        """Return the sessions that have waiting calls."""
+        return {job.session for job in self._jobs if job.waiting}
+
     def settle(self, call: Call) -> bool:
         """Mark a call as done, and return whether it was open."""
         if call.is_done:
             return False
-        call.is_done, call.arguments = True, b""
+        call.is_done, call.arguments = True, Pickled()
         self.open -= 1
         return True
 
@@ -129,8 +153,10 @@ class Dispatcher:
         """Note the results of a chunk's first calls; return those calls, and ``None`` for repeated ones."""
         chunk, seconds = self._release(worker), now - worker.since
         job = chunk[0].job
-        before = job.spent.get(worker.node, (0.0, 0))
-        job.spent[worker.node] = before[0] + seconds, before[1] + count
+        chunks, before_s, calls, least_s = job.spent.get(worker.node, Spent())
+        job.spent[worker.node] = Spent(
+            chunks + 1, before_s + seconds, calls + count, min(least_s, seconds / count)
+        )
         if count < len(chunk):
             worker.size = count
         elif seconds < _CHUNK_S:
@@ -138,10 +164,10 @@ class Dispatcher:
         self._put_back(chunk[count:])
         return [call if self.settle(call) else None for call in chunk[:count]]
 
-    def lose(self, worker: Worker) -> list[Call]:
-        """Queue the calls of a lost worker again, and return those that may not run again."""
+    def lose(self, worker: Worker, *, has_begun: bool = True) -> list[Call]:
+        """Queue the calls of a worker again, and return those that may not run again."""
         chunk, failed = self._release(worker), []
-        for call in chunk:
+        for call in chunk if has_begun else ():
             call.is_suspect = True
             call.losses += len(chunk) == 1 or not call.job.retries
             if call.losses > call.job.retries and not call.holders and self.settle(call):
@@ -192,7 +218,7 @@ class Dispatcher:
                 continue
             call.is_begun = True
             chunk.append(call)
-            size += len(call.arguments)
+            size += call.arguments.size
             if call.is_suspect:
                 break
         return chunk
@@ -201,8 +227,8 @@ class Dispatcher:
         """Return calls that a slower node has held for long, and that nobody repeats yet."""
         for holder in self._busy:
             job = holder.chunk[0].job
-            own, theirs = job.pace(worker.node), job.pace(holder.node)
-            if own is None or not job.retries or (theirs is not None and theirs < own * _SLOWER):
+            own = job.pace(worker.node)
+            if own is None or not (job.repeats and job.retries and job.is_slow(holder.node, own)):
                 continue
             if now - holder.since > max(_OVERDUE_S, _OVERDUE_TIMES * own * len(holder.chunk)):
                 calls = [call for call in holder.chunk if call.holders == 1 and not call.is_done]

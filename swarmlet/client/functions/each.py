@@ -14,9 +14,11 @@ from swarmlet.client.functions import start_faults
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
+from swarmlet.client.functions.pickler import Notes
 from swarmlet.client.functions.pickling import arguments_of, function_of
 from swarmlet.client.functions.pool import Pool
 from swarmlet.client.functions.pools import Pools
+from swarmlet.client.functions.session import Session
 from swarmlet.client.functions.worker_request import worker_request
 from swarmlet.errors import Code, error
 from swarmlet.model.membership import NodeState
@@ -41,9 +43,16 @@ def each(
         for name, state in states.items()
         if state is not NodeState.READY
     }
-    arrived, arguments = queue.SimpleQueue[tuple[str, Outcome]](), arguments_of(function.name, (), {}, set())
+    arrived, arguments = (
+        queue.SimpleQueue[tuple[str, Outcome]](),
+        arguments_of(function.name, (), {}, Notes()),
+    )
+    session = Session(options)
+    session.notes.originals.update(function.originals)
     calls = [
-        Call(Job(function, 0, name), function.name, arguments, partial(_put, arrived, name))
+        Call(
+            Job(function, 0, name, session), function.name, arguments.pickled(), partial(_put, arrived, name)
+        )
         for name in states.keys() - results.keys()
     ]
     if calls:

@@ -6,15 +6,15 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from swarmlet.client.arguments import AnyPath, as_lines
+from swarmlet.client.functions.bytecode import Assigned, assigned_by
+from swarmlet.client.functions.pickler import Notes
 from swarmlet.client.functions.pickling import Function, function_of
+from swarmlet.client.keywords import WorkerFields
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
 
 #: The fields of a deploy file that workers take.
-FIELDS: Final = (
-    "constraints", "devices", "env", "files", "isolation", "node_type", "priority", "resources", "secret_env",
-    "secret_files", "secrets",
-)  # fmt: skip
+FIELDS: Final = tuple(WorkerFields.__annotations__)
 #: What to write for the arguments of other libraries.
 _MEANT: Final = {
     **{name: f'write  resources={{"{name}": ...}}' for name in ("cpu", "gpus", "memory")},
@@ -27,7 +27,7 @@ MOST_WORKERS: Final = 512
 
 
 class WorkerOptions(NamedTuple):
-    """What workers are started with; calls with equal options share workers.
+    """What workers are started with.
 
     Attributes:
         workers: Their number; ``None`` for one on each core.
@@ -35,6 +35,8 @@ class WorkerOptions(NamedTuple):
         requirements: Their packages; ``None`` for those of the program.
         is_json: Whether nothing that they send is unpickled.
         fields: Fields of a deploy file.
+        assigned: The globals that the initializer assigns.
+        is_executor: Whether they are for an executor.
     """
 
     workers: int | None
@@ -42,6 +44,12 @@ class WorkerOptions(NamedTuple):
     requirements: tuple[str, ...] | None
     is_json: bool
     fields: Mapping[str, Any]
+    assigned: Assigned = Assigned()
+    is_executor: bool = False
+
+    def can_share(self, other: WorkerOptions) -> bool:
+        """Return whether calls with other options may use the same workers."""
+        return self == other._replace(is_executor=self.is_executor)
 
 
 def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
@@ -74,10 +82,14 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         )
     if workers is not None and workers > MOST_WORKERS:
         raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
+    notes = Notes(assigned=assigned_by(initializer))
+    first = None if initializer is None else function_of(initializer, notes, "the initializer")
     return WorkerOptions(
         workers,
-        None if initializer is None else function_of(initializer, "the initializer"),
+        first,
         as_lines(requirements),
         results == "json",
         fields,
+        notes.assigned,
+        method == "executor",
     )

@@ -6,36 +6,56 @@ import builtins
 import contextlib
 import json
 import linecache
+import os
 import pickle
 import re
 import signal
+from collections.abc import Hashable, Mapping
 from typing import Any, Final, NamedTuple
 
+from swarmlet.client.environment import imports
+from swarmlet.client.exceptions import RemoteTracebackError
+from swarmlet.client.functions import worker_archive
 from swarmlet.client.functions.worker import wire
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import Cause, CauseKind, Why
 
 #: A frame of a traceback that no line of source follows.
 _BARE_FRAME: Final = re.compile(r'^  File "(.+)", line (\d{1,9}), in .+\n(?!    )', re.MULTILINE)
+#: The last frame of a traceback, if it looks an environment variable up.
+_OF_ENVIRONMENT: Final = re.compile(
+    r'(?:<frozen os>|/os\.py)", line \d+, in __getitem__\n(?:    .*\n)*KeyError'
+)
 _KILLED: Final = -9
 MORE_MEMORY: Final = 'give each worker more, or fewer workers to a node, as by  resources={"memory": "4g"}'
-_ADVICE: Final[dict[type[Exception], str]] = {
-    ModuleNotFoundError: "name all packages that the function needs:  requirements=[...]",
-    MemoryError: f"the worker is out of memory; {MORE_MEMORY}",
-    FileNotFoundError: "the node has only those files of this machine that  files=[...]  names",
+_IN_PARTS: Final = "return it in parts, or let a task write a file:  run(python=SCRIPT, outputs=[FILE])"
+_INSTEAD: Final = {
+    str(wire.TooLargeError()): _IN_PARTS,
+    wire.OUT_OF_MEMORY: _IN_PARTS,
+    wire.NOT_AWAITED: "give a function that runs it, such as  lambda x: asyncio.run(FUNCTION(x))",
+    wire.NOT_RUN: "return a list, or give  lambda x: list(FUNCTION(x))",
 }
 
 
-class RemoteTracebackError(Exception):
-    """The cause of an exception that a function raised: its traceback on the ``node``."""
+class Source(NamedTuple):
+    """The node of outcomes, this program's objects by their tokens, and whether outcomes are JSON."""
 
-    def __init__(self, node: str, text: str) -> None:
-        super().__init__(node, text)
-        self.node = node
-        self.text = text
+    node: str
+    originals: Mapping[Hashable, object]
+    is_json: bool
 
-    def __str__(self) -> str:
-        return f"on node {self.node}\n{self.text.rstrip()}"
+
+class _Loader(pickle.Unpickler):
+    """Loads a result that refers to this program's own functions and classes."""
+
+    def __init__(self, body: memoryview, source: Source) -> None:
+        super().__init__(wire.joined([body]))
+        self._originals = source.originals
+
+    def find_class(self, module: str, name: str) -> Any:
+        """Return a function or class by its name."""
+        is_ours = module == f"{worker_archive.PACKAGE}.definitions"
+        return self._originals.__getitem__ if is_ours else super().find_class(module, name)
 
 
 class Outcome(NamedTuple):
@@ -46,29 +66,33 @@ class Outcome(NamedTuple):
     size: int = 0
 
 
-def decode(kind: int, body: memoryview, subject: str, node: str, *, is_json: bool) -> Outcome:
-    """Return the outcome of the call ``subject``; with ``is_json`` nothing is unpickled."""
+def decode(kind: int, body: memoryview, subject: str, source: Source) -> Outcome:
+    """Return the outcome of the call ``subject``; of JSON nothing is unpickled."""
     try:
         if kind == wire.Kind.VALUE:
-            return Outcome(json.loads(bytes(body)) if is_json else pickle.loads(body), size=len(body))  # noqa: S301
+            value = json.loads(bytes(body)) if source.is_json else _Loader(body, source).load()
+            return Outcome(value, size=len(body))
         if kind == wire.Kind.RAISED:
-            return Outcome(failure=_exception(body, subject, node, is_json=is_json), size=len(body))
+            return Outcome(failure=_exception(body, subject, source), size=len(body))
         detail = bytes(body).decode(errors="replace")
     except Exception as failure:  # noqa: BLE001 - objects unpickle themselves
         detail = f"it cannot be read here ({type(failure).__name__}: {failure})"
-    hint = 'return what JSON has, or trust the node:  results="pickle"' if is_json else "return plain data"
-    if detail in {str(wire.TooLargeError()), "out of memory"}:
-        hint = "return it in parts, or let a task write a file:  run(python=SCRIPT, outputs=[FILE])"
-    return Outcome(failure=error(Code.RESULT_NOT_SENT, subject=subject, node=node, detail=detail, hint=hint))
+    hint = (
+        'return what JSON has, or trust the node:  results="pickle"'
+        if source.is_json
+        else "return plain data"
+    )
+    fields = {"subject": subject, "node": source.node, "detail": detail, "hint": _INSTEAD.get(detail, hint)}
+    return Outcome(failure=error(Code.RESULT_NOT_SENT, **fields))
 
 
-def _exception(body: memoryview, subject: str, node: str, *, is_json: bool) -> Exception:
+def _exception(body: memoryview, subject: str, source: Source) -> Exception:
     """Return the original exception; else one of its built-in class, or ``SWL-598``."""
     (_, description), (_, pickled) = wire.split(body)
-    module, name, message, text = map(str, json.loads(bytes(description)))
+    (module, name, message, text), node = map(str, json.loads(bytes(description))), source.node
     rebuilt: object = None
     with contextlib.suppress(Exception):
-        rebuilt = None if is_json else pickle.loads(pickled)  # noqa: S301 - the user trusts the node
+        rebuilt = None if source.is_json else _Loader(pickled, source).load()
     builtin = getattr(builtins, name, None) if module == "builtins" else None
     if rebuilt is None and isinstance(builtin, type) and issubclass(builtin, Exception):
         with contextlib.suppress(TypeError):
@@ -80,10 +104,25 @@ def _exception(body: memoryview, subject: str, node: str, *, is_json: bool) -> E
         )
     rebuilt.__cause__ = RemoteTracebackError(node, _BARE_FRAME.sub(_with_source, text))
     rebuilt.add_note(f"raised by {subject} on node {node}")
-    for kind, advice in _ADVICE.items():
-        if isinstance(rebuilt, kind):
-            rebuilt.add_note(f"next: {advice}")
+    if advice := _advice(rebuilt, text):
+        rebuilt.add_note(f"next: {advice}")
     return rebuilt
+
+
+def _advice(failure: Exception, traceback: str) -> str:
+    """Return what helps against an exception that comes of a difference between this machine and a node."""
+    if isinstance(failure, ModuleNotFoundError):
+        if imports.resolve([failure.name or ""]).own:
+            return f"{failure.name} is your own module: name it in an import statement, so that it is sent"
+        return "name all packages that the function needs:  requirements=[...]"
+    if isinstance(failure, MemoryError):
+        return f"the worker is out of memory; {MORE_MEMORY}"
+    if isinstance(failure, FileNotFoundError):
+        way = ", and under paths that are relative to your folder" * os.path.isabs(str(failure.filename))  # noqa: PTH117
+        return f"the node has only those files of this machine that  files=[...]  names{way}"
+    name = str(failure.args[0]).strip("'") if isinstance(failure, KeyError) and failure.args else ""
+    way = f'environment variables stay on this machine: pass  env={{"{name}": ...}},  or use  secret_env='
+    return way if name and _OF_ENVIRONMENT.search(traceback) else ""
 
 
 def _with_source(frame: re.Match[str]) -> str:

@@ -21,6 +21,7 @@ from swarmlet.client.functions.dispatch import Call, Dispatcher, Job, Worker
 from swarmlet.client.functions.lease import LeasedWorkload
 from swarmlet.client.functions.options import MOST_WORKERS, WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
+from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.log_reporter import logger
@@ -254,57 +255,72 @@ class Pool:
 
     def _use(self, connection: Connection, replica: AssignmentView, deaths: int) -> int:
         """Work over a connection until it ends; return how often in a row the initializer has lost it."""
-        worker, is_initialized = Worker(replica.node), False
+        worker, is_initializing = Worker(replica.node), False
         with self._changed:
             self._connections[worker] = connection
         try:
-            self._initialize(connection, replica.node)
-            is_initialized = True
-            while chunk := self._next_chunk(worker, connection):
-                self._call(connection, worker, chunk)
+            while self._wait_for_calls(worker, connection):
+                if self._choose(connection, worker.chunk[0].job) and self.options.initializer:
+                    is_initializing = True
+                    self._initialize(connection, worker, self.options.initializer)
+                    is_initializing, deaths = False, 0
+                else:
+                    self._call(connection, worker)
         except OSError as loss:
             with self._changed:
-                failed = self._dispatcher.lose(worker)
+                failed = self._dispatcher.lose(worker, has_begun=not is_initializing)
                 del self._connections[worker]
                 self._changed.notify_all()
             self._workload.look_soon()
-            is_hopeless = not is_initialized and deaths + 1 >= _INITIALIZER_TRIES
+            is_hopeless = is_initializing and deaths + 1 >= _INITIALIZER_TRIES
             why = self._why(loss, replica) if failed or is_hopeless else Why()
             for call in failed:
                 call.finish(Outcome(failure=outcomes.lost(call.subject, call.losses, replica.node, why)))
             if is_hopeless:
                 self.close(outcomes.lost("the initializer", deaths + 1, replica.node, why))
-        return 0 if is_initialized else deaths + 1
+        return deaths + 1 if is_initializing else 0
 
-    def _initialize(self, connection: Connection, node: str) -> None:
-        if self.options.initializer is not None:
-            kind, body = connection.initialize(self.options.initializer)
-            if kind != wire.Kind.VALUE:
-                subject = f"the initializer {self.options.initializer.name}"
-                self.close(outcomes.decode(kind, body, subject, node, is_json=self.options.is_json).failure)
+    def _choose(self, connection: Connection, job: Job) -> bool:
+        """Turn to the process of a job's session; return whether it is new."""
+        with self._changed:
+            waiting = self._dispatcher.sessions()
+        first = filter(None, (self.options.initializer, job.function))
+        return connection.choose(job.session, first, waiting, is_json=self.options.is_json)
 
-    def _next_chunk(self, worker: Worker, connection: Connection) -> list[Call]:
-        """Wait for calls; none when the pool closes. A worker that is lost while idle costs no call a try."""
+    def _initialize(self, connection: Connection, worker: Worker, initializer: Function) -> None:
+        """Call the initializer. Other workers may take this one's calls meanwhile."""
+        session = worker.chunk[0].job.session
+        with self._changed:
+            self._dispatcher.lose(worker, has_begun=False)
+            self._changed.notify()
+        kind, body = connection.initialize(initializer)
+        if kind != wire.Kind.VALUE:
+            source = outcomes.Source(worker.node, session.notes.originals, self.options.is_json)
+            self.close(outcomes.decode(kind, body, f"the initializer {initializer.name}", source).failure)
+
+    def _wait_for_calls(self, worker: Worker, connection: Connection) -> bool:
+        """Give a worker calls; false when the pool closes. One that is lost while idle costs no try."""
         while True:
             with self._changed:
                 if self.is_closed:
-                    return []
-                if chunk := self._dispatcher.take(worker, time.monotonic()):
-                    return chunk
+                    return False
+                if self._dispatcher.take(worker, time.monotonic()):
+                    return True
                 self._changed.wait(_LOOK_S if self._dispatcher.open else wire.PING_S)
             connection.read_pending()
 
-    def _call(self, connection: Connection, worker: Worker, chunk: list[Call]) -> None:
+    def _call(self, connection: Connection, worker: Worker) -> None:
         # A call that has been cancelled meanwhile has lost its arguments, and fails unseen.
-        arguments, is_json = [call.arguments for call in chunk], self.options.is_json
-        results = connection.call(chunk[0].job.function, arguments, is_json=is_json)
+        job, count = worker.chunk[0].job, len(worker.chunk)
+        results = connection.call(job.function, [call.arguments for call in worker.chunk])
         with self._changed:
             calls = self._dispatcher.answer(worker, len(results), time.monotonic())
             self._used = time.monotonic()
-            self._changed.notify(len(chunk) - len(results))
+            self._changed.notify(count - len(results))
+        source = outcomes.Source(worker.node, job.session.notes.originals, self.options.is_json)
         for call, (kind, body) in zip(calls, results, strict=True):
             if call is not None:
-                call.finish(outcomes.decode(kind, body, call.subject, worker.node, is_json=is_json))
+                call.finish(outcomes.decode(kind, body, call.subject, source))
 
     def _why(self, loss: OSError, replica: AssignmentView) -> Why:
         """Return why a worker is lost: in its own words, else in those of its node."""

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from swarmlet.client.api import Api
+from swarmlet.client.environment.imports import Loaded
 from swarmlet.client.environment.preparation import Environment, environment_of
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickling import Function
+from swarmlet.client.functions.pieces import Pickled
 from swarmlet.client.functions.pool import Pool
+from swarmlet.client.functions.session import Session
 from swarmlet.client.functions.terminal import TERMINAL
-from swarmlet.client.functions.worker.wire import Bytes
 from swarmlet.client.functions.worker_request import worker_request
 from swarmlet.client.reporter import Reporter
 from swarmlet.model.spec import Mode
@@ -42,7 +44,7 @@ class Pools:
             self._pools = [pool for pool in self._pools if not pool.is_closed]
             for pool in self._pools:
                 if (
-                    pool.options == options
+                    pool.options.can_share(options)
                     and pool.environment.covers(environment)
                     and files in {None, pool.files}
                 ):
@@ -68,7 +70,7 @@ class Task(NamedTuple):
     """A call before it has a job; its fields are those of a :class:`Call`."""
 
     subject: str
-    arguments: Bytes
+    arguments: Pickled
     finish: Callable[[Any], None]
     begin: Callable[[], bool] = lambda: True
 
@@ -93,61 +95,69 @@ class Submitter:
     """Queues the calls of one ``map`` or executor, and changes workers when calls need further modules.
 
     Attributes:
+        session: What the calls share.
         pool: The pool of the last calls.
     """
 
-    def __init__(
-        self, pools: Pools, options: WorkerOptions, retries: int, *, shows: bool = False, keeps: bool = False
-    ) -> None:
-        """With ``shows`` the line of progress tells of the start; with ``keeps`` idle workers stay."""
+    def __init__(self, pools: Pools, options: WorkerOptions, retries: int, *, shows: bool = False) -> None:
+        """With ``shows`` the line of progress tells of the start."""
+        self.session = Session(options)
         self._pools = pools
         self._options = options
         self._retries = retries
         self._reporter = _Shown(pools.reporter) if shows else pools.reporter
         self._shows = shows
-        self._keeps = keeps
         self._modules = options.initializer.modules if options.initializer else frozenset[str]()
+        self._loaded = Loaded(())
         self._job: Job | None = None
         self._pausing = threading.RLock()
         self._pool_of: WeakKeyDictionary[Job, Pool] = WeakKeyDictionary()
         self.pool: Pool | None = None
 
-    def submit(
-        self, function: Function, tasks: Sequence[Task], modules: Iterable[str], expected: int
-    ) -> list[Call]:
-        """Queue calls whose arguments need ``modules``; ``expected`` is the number of calls in all.
+    def submit(self, function: Function, tasks: Sequence[Task], expected: int) -> list[Call]:
+        """Queue calls whose arguments were pickled with the session's notes; ``expected`` calls come in all.
 
         Raises:
             SwarmletError: Workers cannot be started, or have failed.
         """
+        notes = self.session.notes
+        notes.modules |= function.modules
+        notes.originals.update(function.originals)
         while True:
-            pool = self.workers_for({*function.modules, *modules}, expected)
+            pool = self._workers_for(notes.modules, expected)
             if self._job is None or self._job.function != function or self._pool_of[self._job] is not pool:
                 with self._pausing:
                     self.pause(is_paused=False)
-                    self._job = Job(function, self._retries)
+                    self._job = Job(
+                        function, self._retries, session=self.session, repeats=not self._options.is_executor
+                    )
                     self._pool_of[self._job] = pool
             calls = [Call(self._job, *task) for task in tasks]
             if pool.add(calls):
                 return calls
 
-    def workers_for(self, modules: set[str], expected: int) -> Pool:
+    def _workers_for(self, modules: set[str], expected: int) -> Pool:
         """Return workers that have these modules and all earlier ones; else as :meth:`submit`."""
         if self.pool is not None and self.pool.failure is not None:
             raise self.pool.failure
-        if self.pool is not None and not self.pool.is_closed and modules <= self._modules:
+        is_known = modules <= self._modules and not self._loaded.has_changed()
+        if self.pool is not None and not self.pool.is_closed and is_known:
             return self.pool
+        modules = {*modules, *self._modules}
         try:
-            environment = environment_of(self._modules | modules, self._options.requirements, self._reporter)
+            environment = environment_of(modules, self._options.requirements, self._reporter)
             pool = self._pools.get(self._options, environment, expected, self._reporter)
         finally:
             if self._shows:
                 TERMINAL.progress("")
-        self._modules |= modules
+        self._modules, self._loaded = (
+            frozenset(modules),
+            Loaded(one.request.path for one in environment.files),
+        )
         if pool is not self.pool:
-            self.release()
+            self._leave()
             self.pool = pool
-            pool.keepers.update([self] if self._keeps else [])
+            pool.keepers.update([self] if self._options.is_executor else [])
         return pool
 
     def pause(self, *, is_paused: bool) -> None:
@@ -162,6 +172,10 @@ class Submitter:
         return sum(self._pool_of[job].cancel(call for call in calls if call.job is job) for job in jobs)
 
     def release(self) -> None:
-        """Let the workers stop when they are idle."""
+        """Say that no more calls come: the workers may stop when they are idle."""
+        self.session.is_open = False
+        self._leave()
+
+    def _leave(self) -> None:
         if self.pool is not None:
             self.pool.keepers.discard(self)

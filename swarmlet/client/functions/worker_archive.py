@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import importlib.util
 import io
-import marshal
 import pkgutil
 import zipfile
 from types import CodeType, ModuleType
@@ -17,16 +16,15 @@ from typing import Final
 import cloudpickle
 
 from swarmlet.client.functions import worker
+from swarmlet.client.functions.pickler import marshalled
 from swarmlet.client.uploads import Local, from_bytes
 
 NAME: Final = "_swarmlet_worker.zip"
-_PACKAGE: Final = "_swarmlet_worker"
+PACKAGE: Final = "_swarmlet_worker"
 #: Imports make no garbage; ``main`` enables the collector again.
-_MAIN: Final = f"import gc\ngc.disable()\nfrom {_PACKAGE}.server import main\nmain()\n"
+_MAIN: Final = f"import gc\ngc.disable()\nfrom {PACKAGE}.server import main\nmain()\n"
 #: PEP 552: bytecode with the hash of a source, which nobody checks.
 _HEADER: Final = importlib.util.MAGIC_NUMBER + (0b01).to_bytes(4, "little") + bytes(8)
-#: Later formats depend on reference counts, so each run would upload another file.
-_STABLE_FORMAT: Final = 2
 
 
 @functools.cache
@@ -34,9 +32,9 @@ def archive() -> Local:
     """Return the zip; each run of one installation makes the same bytes."""
     with zipfile.ZipFile(buffer := io.BytesIO(), "w") as packed:
         packed.writestr(zipfile.ZipInfo("__main__.py"), _MAIN)
-        for folder, package in ((_PACKAGE, worker), ("cloudpickle", cloudpickle)):
+        for folder, package in ((PACKAGE, worker), ("cloudpickle", cloudpickle)):
             for name, code in _modules(package).items():
-                bytecode = _HEADER + marshal.dumps(code, _STABLE_FORMAT)
+                bytecode = _HEADER + marshalled(code)
                 packed.writestr(zipfile.ZipInfo(f"{folder}/{name}.pyc"), bytecode)
     return from_bytes(buffer.getvalue(), NAME)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import operator
 import re
 from collections.abc import Callable
@@ -9,6 +10,11 @@ from typing import Final, NamedTuple
 
 #: Bytes of a script that are searched for the block.
 MOST_SCRIPT_BYTES: Final = 1024 * 1024
+
+_START: Final = "# /// script"
+_LIKE_START: Final = re.compile(r"#\s*///\s*script\s*", re.IGNORECASE)
+_LIKE_END: Final = re.compile(r"#\s*///\s*")
+_OTHER_KEY: Final = re.compile(r"^(?!dependencies\b|requires-python\b|tool\b)([\w-]+) *=", re.MULTILINE)
 
 _Version = tuple[int, ...]
 _CLAUSE: Final = re.compile(r"(~=|===?|!=|<=|>=|<|>)\s*(\d{1,4}(?:\.\d{1,4}){0,2})(\.\*|(?:a|b|rc)\d+)?")
@@ -22,10 +28,17 @@ _MOST_CLAUSES: Final = 32
 
 
 class ScriptMetadata(NamedTuple):
-    """The packages that a script imports, and its ``requires-python``; empty for any version."""
+    """What the block of a script says.
+
+    Attributes:
+        dependencies: The packages that the script imports.
+        requires_python: The versions that may run it; empty for any.
+        for_uv: The keys of its table ``tool.uv``.
+    """
 
     dependencies: tuple[str, ...]
     requires_python: str
+    for_uv: tuple[str, ...] = ()
 
 
 def metadata(text: str) -> ScriptMetadata | None:
@@ -49,27 +62,59 @@ def metadata(text: str) -> ScriptMetadata | None:
     clauses = _clauses(versions) if isinstance(versions, str) else [""]
     if len(clauses) > _MOST_CLAUSES or not all(map(_CLAUSE.fullmatch, clauses)):
         raise ValueError('its requires-python has to be a range such as ">=3.12"')
-    return ScriptMetadata(tuple(dependencies), versions)
+    tool = fields.get("tool")
+    for_uv = tool.get("uv") if isinstance(tool, dict) else None
+    return ScriptMetadata(tuple(dependencies), versions, tuple(for_uv) if isinstance(for_uv, dict) else ())
+
+
+def oversight(text: str) -> str:
+    """Return why a script's block, or a key of it, does not count though it was meant to; else nothing."""
+    lines = _lines(text)
+    start = next((number for number, line in enumerate(lines) if _LIKE_START.fullmatch(line)), None)
+    if start is None:
+        return ""
+    if (block := _block(text)) is not None:
+        found = _OTHER_KEY.search(block.partition("\n[")[0])
+        if found is None or block.startswith("["):
+            return ""
+        line = lines.index(_START) + 2 + block.count("\n", 0, found.start())
+        return (
+            f"line {line}: {found[1][:40]} is ignored: the block names its packages as  dependencies = [...]"
+        )
+    if lines[start] != _START:
+        return f"line {start + 1}: the block is ignored: this line has to be exactly '{_START}'"
+    end = next((at for at in range(start + 1, len(lines)) if not _is_comment(lines[at])), len(lines))
+    near = next(
+        (at for at in range(start + 1, end + 1) if lines[at:] and _LIKE_END.fullmatch(lines[at])), None
+    )
+    if near is not None:
+        return f"line {near + 1}: the block is ignored: this line has to be exactly '# ///'"
+    return f"line {end + 1}: the block is ignored: each line needs '# ' or is '#', up to a last line '# ///'"
+
+
+def _lines(text: str) -> list[str]:
+    return text.removeprefix("\ufeff").replace("\r\n", "\n").split("\n")
+
+
+def _is_comment(line: str) -> bool:
+    return line == "#" or line.startswith("# ")
 
 
 def _block(text: str) -> str | None:
     """Return the block without its comment signs; as PEP 723 says, one that is not closed is none."""
-    lines = text.removeprefix("\ufeff").replace("\r\n", "\n").split("\n")
-    if "# /// script" not in lines:
+    lines = _lines(text)
+    if _START not in lines:
         return None
-    comments = []
-    for line in lines[lines.index("# /// script") + 1 :]:
-        if line != "#" and not line.startswith("# "):
-            break
-        comments.append(line[2:])
+    comments = [line[2:] for line in itertools.takewhile(_is_comment, lines[lines.index(_START) + 1 :])]
     ends = [number for number, line in enumerate(comments) if line == "///"]
     return "\n".join(comments[: ends[-1]]) if ends else None
 
 
-def allows(requires_python: str, version: str) -> bool:
-    """Return whether a range allows some release of a minor version such as ``3.12``."""
+def allows(requires_python: str, version: str, patch: int | None = None) -> bool:
+    """Return whether a range allows a release of a minor version such as ``3.12``; any without ``patch``."""
     clauses = [match for clause in _clauses(requires_python) if (match := _CLAUSE.fullmatch(clause))]
-    releases = ((*map(int, version.split(".")), patch) for patch in range(_PATCHES))
+    patches = range(_PATCHES) if patch is None else [patch]
+    releases = ((*map(int, version.split(".")), one) for one in patches)
     return any(all(_holds(clause, release) for clause in clauses) for release in releases)
 
 

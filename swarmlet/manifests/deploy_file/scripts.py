@@ -71,24 +71,24 @@ def _needed(
     if where is None:
         return None
     try:
-        asked = requirements_of(named, str(version.content) if version else "", _script(fields, folder))
+        asked = requirements_of(named, str(version.content) if version else "", *_script(fields, folder))
     except ValueError as fault:
         faults.append(fields["source"].fault(str(fault)))
         return None
     return Needed(where, asked) if any(asked) else None
 
 
-def _script(fields: Mapping[str, Value], folder: Folder) -> bytes:
-    """Return the beginning of the script in ``source`` that runs; nothing if something else runs."""
+def _script(fields: Mapping[str, Value], folder: Folder) -> tuple[bytes, str]:
+    """Return the beginning and the path of the script in ``source`` that runs, unless something else does."""
     source, command = fields.get("source"), fields.get("command")
     if source is None or command is None or not isinstance(source.content, str):
-        return b""
+        return b"", ""
     path, program = source.content, _first(command).partition(" ")[0]
     if folder.has(f"{path}/."):
         path = f"{path}/{MAIN if program == '.' else program}"
     with contextlib.suppress(OSError, ValueError):  # sources.py says what cannot be read
-        return folder.read(path, MOST_SCRIPT_BYTES) if folder.is_file(path) else b""
-    return b""
+        return folder.read(path, MOST_SCRIPT_BYTES) if folder.is_file(path) else b"", path
+    return b"", ""
 
 
 def _required(requirements: Value, has: Callable[[str], bool], faults: list[Fault]) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """Unpacks the packages of Python workloads, and the standalone interpreters that some bring.
 
-Each is unpacked once and shared by all replicas that use the same. Replicas can read it, but not change it.
+Replicas share what is unpacked, and can only read it. One waits only for what it needs itself.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import contextlib
 import math
 import os
 import sys
-import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -18,7 +17,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet import _native
 from swarmlet.errors import Code, error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.interpreter import choose, choose_build, version, words
@@ -27,36 +25,11 @@ from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
 from swarmlet.system import glibc, interpreter
 from swarmlet.system.authorities import system_bundle
-from swarmlet.system.private_files import sync_tree
 from swarmlet.workloads.persistence.contents import Contents
+from swarmlet.workloads.processes.package_store import BUILD, START, WHEEL, Store
 
 if TYPE_CHECKING:
     from swarmlet.workloads.processes.bytecode import Spawn
-
-#: Suffix of a directory whose packages are incomplete.
-_UNFINISHED = ".new"
-#: The directory among packages with their ``sitecustomize``; no import can have its name.
-_START = ".start"
-#: Puts packages where pip would: behind the standard library, before those of the interpreter, and with their
-#: ``.pth`` files. ``PYTHONPATH`` alone would let an old ``asyncio`` from PyPI hide the library's.
-_SITECUSTOMIZE = """
-import os, site, sys
-here = os.path.dirname(__file__)
-sys.path.remove(here)
-sites = [*site.getsitepackages(), site.getusersitepackages()]
-at = next((at for at, path in enumerate(sys.path) if path in sites), len(sys.path))
-behind = sys.path[at:]
-del sys.path[at:]
-site.addsitedir(os.path.dirname(here))
-sys.path += behind
-this = sys.modules.pop(__name__)
-try:
-    import sitecustomize
-except ModuleNotFoundError:
-    pass
-finally:
-    sys.modules.setdefault(__name__, this)
-"""
 
 
 class Environment(NamedTuple):
@@ -95,20 +68,23 @@ def variables_of(spec: WorkloadSpec, environment: Environment, path: str) -> dic
     if environment.build:
         env["PATH"] = f"{environment.build}/python/bin:{path}"
     if environment.packages:
-        places = (f"{environment.packages}/{_START}", spec.env.get("PYTHONPATH"))
+        places = (f"{environment.packages}/{START}", spec.env.get("PYTHONPATH"))
         env["PYTHONPATH"] = ":".join(filter(None, places))
     return env
 
 
 class Packages:
-    """``packages/<name>`` under the data directory. For one event loop; threads use the disk."""
+    """Provides the environments of assignments. For one event loop; threads use the disk."""
 
     def __init__(self, root: Path, contents: Contents) -> None:
         """Use ``root``, created on first use, and the files that ``contents`` has from the cluster."""
-        self._root = root
+        self._store = Store(root, self._needed)
         self._contents = contents
         self._in_use: dict[str, tuple[str, ...]] = {}
-        self._directory_lock = threading.Lock()
+        #: The work on each directory that is being made.
+        self._making: dict[str, asyncio.Future[None]] = {}
+        self._made = 0
+        self._evicting: asyncio.Future[None] | None = None
 
     async def get(self, assignment: Assignment, spawn: Spawn) -> Environment:
         """Return the environment of an assignment once it is unpacked; may be cancelled.
@@ -123,110 +99,107 @@ class Packages:
         chosen = _chosen(assignment)
         if chosen is None:
             raise error(Code.PACKAGES_MISSING, interpreter=words(interpreter.own()))
-        packages, build = self._in_use[assignment.assignment_id] = _names(chosen)
+        (packages, build), root, made = _names(chosen), self._store.root, self._made
         environment = Environment(
-            packages and str(self._root / packages),
-            build and str(self._root / build),
-            version(chosen.interpreter),
+            packages and str(root / packages), build and str(root / build), version(chosen.interpreter)
         )
+        wheels = {
+            WHEEL + sha256_hex(f"{file.digest} {environment.version} {build}".encode())[:32]: file
+            for file in chosen.files
+            if not file.unpack
+        }
+        self._in_use[assignment.assignment_id] = (packages, build, *wheels)
         if chosen.build:
-            await self._provide(build, (chosen.build,), partial(_unpack_build, environment, spawn))
-        if packages:
-            wheels = [file for file in chosen.files if not file.unpack]
-            await self._provide(packages, wheels, partial(_unpack_wheels, environment, spawn))
-            await asyncio.to_thread(self._add_start, packages)
+            await self._unpack({build: chosen.build}, partial(_unpack_build, environment, spawn))
+        if packages and await self._missing([packages]):
+            await self._unpack(wheels, partial(_unpack_wheels, environment, spawn))
+            while await self._missing([packages]):
+                await self._make([packages], partial(self._store.link, packages, [*wheels]))
+        if made != self._made and (self._evicting is None or self._evicting.done()):
+            self._evicting = asyncio.ensure_future(asyncio.to_thread(self._evict))
         return environment
 
     def leave(self, assignment_id: str) -> None:
-        """Release the packages of an assignment; they stay until other packages are unpacked."""
+        """Release the packages of an assignment; they stay for a while, for the next one."""
         self._in_use.pop(assignment_id, None)
 
     async def sweep(self, keep: Collection[Assignment]) -> None:
-        """Remove packages that no assignment in ``keep`` needs."""
-        needed = {name for chosen in filter(None, map(_chosen, keep)) for name in _names(chosen)}
-        await asyncio.to_thread(self._drop, needed)
+        """Remove old packages that no assignment in ``keep`` needs."""
+        await asyncio.to_thread(
+            self._evict, [name for one in filter(None, map(_chosen, keep)) for name in _names(one)]
+        )
 
-    def _drop(self, needed: Collection[str] = ()) -> None:
-        with self._directory_lock:
-            self._drop_others(needed)
+    def _needed(self) -> set[str]:
+        return {*self._making.copy()}.union(*self._in_use.copy().values())
 
-    def _drop_others(self, needed: Collection[str] = ()) -> None:
-        used = {*needed}.union(*self._in_use.values())
-        with contextlib.suppress(FileNotFoundError):
-            for entry in os.listdir(self._root):  # noqa: PTH208 - names
-                if entry not in used:
-                    _native.remove_tree(str(self._root / entry))
+    def _evict(self, also_needed: Collection[str] = ()) -> None:
+        with contextlib.suppress(OSError):  # the next time tries again
+            self._store.evict(also_needed)
 
-    def _add_start(self, name: str) -> None:
-        with self._directory_lock:
-            _write_start(self._root / name)  # missing where 83b5fb21 unpacked them
+    async def _unpack(self, files: Mapping[str, File], unpack: _Unpack) -> None:
+        """Fetch and unpack the files whose directories are missing."""
+        fetched: dict[str, tuple[File, Path]] = {}
+        while names := await self._missing([*files]):
+            if lacking := [name for name in names if name not in fetched]:
+                for name in lacking:
+                    fetched[name] = (
+                        files[name],
+                        await self._contents.get(files[name].digest, files[name].size),
+                    )
+            else:
+                fill = partial(unpack, {name: fetched[name] for name in names})
+                await self._make(names, partial(self._store.make, names, fill))
 
-    async def _provide(self, name: str, files: Sequence[File], unpack: _Unpack) -> None:
-        """Fetch and unpack ``files`` unless their directory is there."""
-        fetched: dict[File, Path] = {}
-        while not await asyncio.to_thread(self._fill, name, fetched, unpack):
-            fetched = {file: await self._contents.get(file.digest, file.size) for file in files}
+    async def _missing(self, names: Sequence[str]) -> list[str]:
+        """Return the directories that are missing, once nobody else is making one of them."""
+        while True:
+            made = self._made
+            missing = await asyncio.to_thread(self._store.missing, names)
+            if busy := {self._making[name] for name in missing if name in self._making}:
+                await asyncio.wait(busy)
+            elif not missing or made == self._made:
+                return missing
 
-    def _fill(self, name: str, files: Mapping[File, Path], unpack: _Unpack) -> bool:
-        """Unpack ``files`` unless their directory is there; return whether it is."""
-        with self._directory_lock:
-            final = self._root / name
-            if _is_cut(final):
-                _native.remove_tree(str(final))
-            if final.is_dir():
-                return True
-            if not files:
-                return False
-            self._root.mkdir(mode=0o755, parents=True, exist_ok=True)
-            self._root.chmod(0o755)  # whatever the umask says: workloads have users of their own
-            self._drop_others()
-            new = self._root / f"{name}{_UNFINISHED}"
-            new.mkdir(mode=0o755)
-            new.chmod(0o755)
-            unpack(files, new)
-            sync_tree(new)
-            new.rename(final)
-            return True
+    async def _make(self, names: Sequence[str], work: Callable[[], None]) -> None:
+        """Make directories in a thread, which goes on if the caller is cancelled."""
+
+        def end(done: asyncio.Future[None]) -> None:
+            self._made += 1
+            for name in names:
+                del self._making[name]
+            if not done.cancelled():
+                done.exception()  # others who wait try it themselves
+
+        making = asyncio.ensure_future(asyncio.to_thread(work))
+        making.add_done_callback(end)
+        self._making |= dict.fromkeys(names, making)
+        await asyncio.shield(making)
 
 
-_Unpack = Callable[[Mapping[File, Path], Path], None]
+#: Fills the directories with some names, which lie in a given one, each from a file.
+_Unpack = Callable[[Mapping[str, tuple[File, Path]], Path], None]
 
 
-def _unpack_build(environment: Environment, spawn: Spawn, files: Mapping[File, Path], new: Path) -> None:
+def _unpack_build(
+    environment: Environment, spawn: Spawn, files: Mapping[str, tuple[File, Path]], new: Path
+) -> None:
     from swarmlet.workloads.processes import bytecode, initial_files  # noqa: PLC0415 - loads tarfile
 
-    initial_files.place({replace(file, path="."): path for file, path in files.items()}, new, None)
-    python = environment._replace(build=str(new)).python
-    bytecode.compile_modules(new, python, environment.version, spawn, ())
+    for name, (file, content) in files.items():
+        initial_files.place({replace(file, path="."): content}, new / name, None)
+        python = environment._replace(build=str(new / name)).python
+        bytecode.compile_modules(new / name, python, environment.version, spawn, ())
 
 
-def _unpack_wheels(environment: Environment, spawn: Spawn, files: Mapping[File, Path], new: Path) -> None:
+def _unpack_wheels(
+    environment: Environment, spawn: Spawn, files: Mapping[str, tuple[File, Path]], new: Path
+) -> None:
     from swarmlet.workloads.processes import bytecode, wheels  # noqa: PLC0415 - loads zipfile
 
-    for file, content in files.items():
-        wheels.unpack(content, file.path, new)
-    _write_start(new)
+    for name, (file, content) in files.items():
+        wheels.unpack(content, file.path, new / name)
     build = environment._replace(packages="").paths
     bytecode.compile_modules(new, environment.python, environment.version, spawn, build)
-
-
-def _is_cut(packages: Path) -> bool:
-    """Return whether a power cut emptied packages that a version before 0.3.0 had not flushed."""
-    start = packages / _START / "sitecustomize.py"
-    return start.is_file() and start.stat().st_size == 0
-
-
-def _write_start(packages: Path) -> None:
-    """Write the module that adds packages to an interpreter's path, unless it is there."""
-    folder = packages / _START
-    if folder.is_dir():
-        return
-    new = packages / f"{_START}{_UNFINISHED}"
-    new.mkdir(exist_ok=True)
-    (new / "sitecustomize.py").write_text(_SITECUSTOMIZE)
-    (new / "sitecustomize.py").chmod(0o644)
-    new.chmod(0o755)
-    new.rename(folder)
 
 
 def _chosen(assignment: Assignment) -> PackagesOf | None:
@@ -246,7 +219,7 @@ def _names(chosen: PackagesOf) -> tuple[str, str]:
     """
     has_wheels = any(not file.unpack for file in chosen.files)
     packages = _name(chosen.files) if has_wheels else ""
-    build = f"python-{_name([chosen.build])}" if chosen.build else ""
+    build = BUILD + _name([chosen.build]) if chosen.build else ""
     return packages, build
 
 

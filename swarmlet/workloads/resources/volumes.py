@@ -467,7 +467,8 @@ class Volumes:
     def replace(self, key: Key, copy: Stored, used_ms: int, deployed: bytes = b"") -> None:
         """Make a whole copy the data of a volume, whether the volume exists or not. Blocks on the disk.
 
-        An earlier directory is removed; the caller removes an earlier volume of the engine.
+        The caller removes the earlier data: a directory, which now has the path of the copy, or a volume of
+        the engine.
 
         Raises:
             SwarmletError: ``SWL-301``, ``SWL-302``: the disk cannot be written.
@@ -492,6 +493,8 @@ class Volumes:
             raise self._unwritable(place, failure) from failure
         self._known[key] = about
         self._lost.discard(key)
+        with contextlib.suppress(OSError):
+            (place / _EARLIER).rename(copy.directory)
         _native.remove_tree(str(place / _EARLIER))
 
     def mark(self, key: Key, backed_up_ms: int, verified: Verified | None, used_ms: int = 0) -> None:

@@ -22,6 +22,7 @@ from swarmlet.transfer.tree_reader import Item
 from swarmlet.transfer.tree_writer import write_directory
 from swarmlet.workloads.containers.storage.volume_copies import Incoming, VolumeCopies
 from swarmlet.workloads.driver_protocol import Run
+from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.resources.folder_merge import restored_note
 from swarmlet.workloads.resources.volumes import Stored, Volumes
 from swarmlet.workloads.streams.folder_notes import without_note
@@ -126,6 +127,9 @@ class Installer:
         for key, copy in copies.items():
             note = restored_note(bytes(notes[key]), await asyncio.to_thread(self._volumes.deployed, key))
             await asyncio.to_thread(self._volumes.replace, key, copy, target.used_ms, note)
+        for copy in copies.values():  # the application waits to start
+            with contextlib.suppress(FileNotFoundError):
+                await asyncio.to_thread(unfinished_copies.remove_later, str(copy.directory))
         for volume in self._volumes.kept():
             # A later time stays: a backup that came due by going back would push an old one out.
             if volume.key in copies and volume.backed_up_ms < target.backed_up_ms:

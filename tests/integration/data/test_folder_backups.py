@@ -100,6 +100,9 @@ def test_a_new_cluster_restores_all_formats_from_a_folder_that_it_only_reads_and
     assert "is named after blog, and has another application" in restored(swarm, "blog", replace=True).stage
     assert restored(swarm, "shop-20180101T000000Z.tar").code == "SWL-573"
     assert "has no backup named diary" in restored(swarm, "diary").stage
+    (folder / "shop-20150101T000000Z.tar").write_bytes(whole.replace(b"sesame", b"SESAME"))
+    assert restored(swarm, "shop-20150101T000000Z.tar", to="a").code == "SWL-573"  # found while it is sent
+    assert not [*world.directory.glob("a/volumes/transfers/restore-*")]
     assert not world.ask("/v1/workloads")["items"]
     assert not (world.cluster_dir / "restoring").exists()
 

@@ -1,13 +1,17 @@
 """``Swarm.map``, ``executor`` and ``each`` on two real agents. ``tests/fleet`` has the one-file agents."""
 
+# ruff: noqa: F811
 from __future__ import annotations
 
 import contextlib
 import itertools
+import operator
 import os
+import queue
 import random
 import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 import threading
@@ -19,60 +23,13 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.client import Code, Swarm, SwarmletError, UsageError, WorkError
-from tests.integration.harness import World, eventually, free_port
-from tests.integration.hostile import seen_off
-from tests.integration.interpreters import use_open_python
+from swarmlet.client import Code, RemoteTracebackError, Swarm, SwarmletError, UsageError, WorkError
+from swarmlet.client.functions import connection, pieces
+from tests.integration.harness import World, eventually
 from tests.integration.python.test_python import index, make_wheel  # noqa: F401 - a fixture
+from tests.integration.python.two_nodes import access, run, swarm, world  # noqa: F401 - fixtures
 
 pytestmark = pytest.mark.timeout(240)
-
-ROOT = Path(__file__).parents[3]
-
-
-@pytest.fixture(scope="module")
-def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
-    with seen_off(World(tmp_path_factory.mktemp("functions"))) as made:
-        made.start_coordinator("--api", f"127.0.0.1:{free_port()}")
-        use_open_python(made)
-        for name in ("pi", "server"):
-            made.device(name, token=made.token(), SWARM_MAX_CPU_CORES="1")
-        for name in ("pi", "server"):
-            made.wait_state(name, "ready")
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(world: World) -> str:
-    """An operator without the right to exec."""
-    return world.stratoswarm_ok("users", "token", "ci", "--role", "operator", "--access").strip()
-
-
-@pytest.fixture
-def swarm(access: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Swarm]:
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("STRATOSWARM_ACCESS", access)
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / "data"))
-    with Swarm() as made:
-        yield made
-    eventually(lambda: not made.workloads(), "the end of the workers")
-    made.close()
-
-
-def run(folder: Path, program: str, **env: str) -> subprocess.CompletedProcess[str]:
-    (folder / "main.py").write_text(program)
-    env = {**os.environ, "PYTHONPATH": f"{ROOT}:{folder / 'site-packages'}", **env}
-    return subprocess.run(
-        [sys.executable, "main.py"],
-        cwd=folder,
-        env=env,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-
 
 #: A lambda travels by value, so nodes need not import this module.
 slowly = lambda n: (time.sleep(0.03), n, os.environ["SWARM_NODE_NAME"])[1:]  # noqa: E731
@@ -194,12 +151,17 @@ def test_what_cannot_run_is_refused_with_its_next_step(swarm: Swarm) -> None:
     eventually(lambda: not swarm.workloads(), "the workers that found no node to be gone")
 
 
-def test_a_slow_node_does_not_hold_up_the_end(swarm: Swarm) -> None:
-    def work(n: int) -> str:
-        time.sleep(600 if os.environ["SWARM_NODE_NAME"] == "pi" else 0.1)
-        return os.environ["SWARM_NODE_NAME"]
+def test_a_node_that_was_measured_as_slow_does_not_hold_up_the_end(swarm: Swarm) -> None:
+    taken = []
 
-    assert list(swarm.map(work, range(20), timeout=100)) == ["server"] * 20
+    def work(_: int) -> int:
+        taken.append(1)
+        time.sleep((0.5 if len(taken) < 3 else 600) if os.environ["SWARM_NODE_NAME"] == "pi" else 0.1)
+        return len(taken) if os.environ["SWARM_NODE_NAME"] == "pi" else 0
+
+    while len({node for _, node in swarm.map(slowly, range(10))}) < 2:
+        pass
+    assert [count for count in swarm.map(work, range(30), timeout=100) if count] == [1, 2]
 
 
 def test_the_inputs_of_a_lost_node_run_again_and_each_result_comes_once(world: World, swarm: Swarm) -> None:
@@ -321,7 +283,7 @@ def install(folder: Path, wheels: Path, *names: str) -> None:
 def test_a_script_brings_its_installed_versions_and_its_own_modules_and_then_needs_no_index(
     swarm: Swarm,
     tmp_path: Path,
-    index: Path,  # noqa: F811
+    index: Path,
 ) -> None:
     for name, needs in (("apples", "pears"), ("pears", ""), ("private", "")):
         make_wheel(index, name, "py3-none-any", needs)
@@ -356,12 +318,82 @@ print(list(Swarm().map(lambda value: kind(value), [1, "a"])))
 """
 
 
+def test_results_come_while_the_inputs_wait(swarm: Swarm) -> None:
+    (waiting := queue.SimpleQueue()).put(0)
+    for result in swarm.map(lambda n: n + 1, iter(waiting.get, None), timeout=100):
+        waiting.put(result if result < 5 else None)
+    assert result == 5
+    late = swarm.map(abs, iter(waiting.get, None), timeout=0.2)
+    with pytest.raises(TimeoutError, match="waiting for an input"):
+        next(late)
+    waiting.put(None)
+
+    with contextlib.closing(sqlite3.connect(":memory:")) as database:
+        rows = (row for query in ("select 7, 2", "select 9, 4") for row in database.execute(query))
+        assert list(swarm.starmap(divmod, rows)) == [(3, 1), (2, 1)]
+
+
+def test_a_large_value_is_held_once_and_travels_once(swarm: Swarm, monkeypatch: pytest.MonkeyPatch) -> None:
+    sent, write = [0], connection._Socket.write
+
+    def counted(self, data):
+        sent[0] += (count := write(self, data))
+        return count
+
+    monkeypatch.setattr(connection._Socket, "write", counted)
+    data, numbers = bytearray(os.urandom(5_000_000)), [random.random() for _ in range(200_000)]
+    functions = (lambda *_: data[0], lambda *_: data[1])
+    with swarm.executor(1) as pool:
+        pool.submit(time.sleep, 1)
+        calls = [pool.submit(functions[n % 2], "x" * n, numbers, data) for n in range(20)]
+        assert sum(len(piece.data) for piece in pieces._PIECES.values()) < 7_000_000
+        assert [call.result() for call in calls] == [*data[:2]] * 10
+        assert sent[0] < 8_000_000
+        data[0] ^= 1
+        assert pool.submit(operator.getitem, data, 0).result() == data[0]
+    sent[0] = 0
+    assert [[*swarm.map(functions[0], [0], workers=1)] for _ in range(3)] == [[data[0]]] * 3
+    assert sent[0] < 6_000_000
+
+
+def test_an_executor_takes_changed_variables_and_reloaded_modules(swarm: Swarm, tmp_path: Path) -> None:
+    program = """
+import importlib, pathlib, prices
+from swarmlet.client import Swarm
+def total():
+    return RATE * prices.TEA
+with Swarm().executor(1) as pool:
+    for RATE, tea in ((1, 3), (2, 3), (2, 40)):
+        pathlib.Path("prices.py").write_text(f"TEA = {tea}")
+        if tea != prices.TEA:
+            importlib.reload(prices)
+        print(pool.submit(total).result())
+"""
+    (tmp_path / "prices.py").write_text("TEA = 3")
+    assert (done := run(tmp_path, program)).stdout.split() == ["3", "6", "80"], done.stderr
+
+
+def test_failures_that_come_of_the_node_name_their_cause(swarm: Swarm) -> None:
+    async def fetch(_: object) -> None:
+        pass
+
+    assert "asyncio.run" in failure_of(swarm.map(fetch, [1])).next
+    with pytest.raises(KeyError) as raised:
+        list(swarm.map(lambda name: os.environ[name], ["SCALE"]))
+    assert 'env={"SCALE": ...}' in raised.value.__notes__[-1]
+    assert isinstance(raised.value.__cause__, RemoteTracebackError)
+    Path("job.py").write_text("raise ValueError('no tea')")
+    with pytest.raises(subprocess.CalledProcessError) as failed:
+        swarm.run(python="job.py").output()
+    assert failed.value.__notes__[0].endswith("ValueError: no tea")
+
+
 def test_a_generic_function_of_a_script_dispatches_on_the_node(swarm: Swarm, tmp_path: Path) -> None:
     done = run(tmp_path, DISPATCHING_PROGRAM)
     assert done.stdout == "['number', 'other']\n", done.stderr
 
 
-def test_a_package_without_a_wheel_names_the_nodes(swarm: Swarm, index: Path) -> None:  # noqa: F811
+def test_a_package_without_a_wheel_names_the_nodes(swarm: Swarm, index: Path) -> None:
     make_wheel(index, "cocoa", "cp311-abi3-macosx_11_0_arm64")
     with pytest.raises(UsageError, match=r"no wheel of cocoa for .*\(pi, server\)"):
         swarm.map(abs, [1], requirements=["cocoa"])
@@ -387,7 +419,7 @@ def test_a_script_of_run_brings_the_modules_beside_it_and_what_is_locked_or_inst
     world: World,
     swarm: Swarm,
     tmp_path: Path,
-    index: Path,  # noqa: F811
+    index: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for version in ("1.0", "2.0", "3.0"):

@@ -273,7 +273,7 @@ def test_the_public_names_are_those_of_the_manual() -> None:
     page = (ROOT / "docs/library.md").read_text()
     assert sorted(client.__all__) == [
         "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
-        "RefusedError", "Swarm", "SwarmletError", "UnreachableError", "UsageError", "WorkError", "Workload",
-        "WorkloadView",
+        "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError", "UnreachableError", "UsageError",
+        "WorkError", "Workload", "WorkloadView",
     ]  # fmt: skip
     assert [name for name in client.__all__ if getattr(client, name).__name__ not in page] == []

@@ -74,7 +74,7 @@ def test_a_script_finds_the_packages_that_it_requires(
     given = ("--python", str(script), "--requirements", "plain==1.0")
     world.stratoswarm_ok("run", "--name", "sensor", "--wait", *given, "--", "--fast", "7")
     assert world.stratoswarm_ok("logs", "sensor").strip() == f"plain 1.0 native 1.0 ['--fast', '7'] {python}"
-    (packages,) = (world.directory / "pi-1" / "packages").iterdir()
+    (packages,) = (one.parent for one in world.directory.glob("pi-1/packages/*/.start"))
     assert {one.name.split(".")[0] for one in packages.glob("__pycache__/*.pyc")} == {"plain", "native"}
 
     # What cannot be had is told with the nodes that lack it, and nothing is started.
@@ -171,7 +171,7 @@ def test_packages_are_those_of_the_other_machine_and_its_version(index: Path, tm
     make_wheel(index, "recent", "cp313-cp313-manylinux_2_17_armv7l", version="2.0")
     into = tmp_path / "into"
     into.mkdir()
-    assert not pip.download(pip.find(), there, ["plain"], tmp_path, into)
+    assert not pip.download(pip.Target(there), ["plain"], tmp_path, into)
     assert sorted(one.name for one in into.iterdir()) == [
         "plain-1.0-py3-none-any.whl",
         "recent-1.0-cp313-cp313-musllinux_1_1_armv7l.whl",
@@ -213,11 +213,11 @@ def test_small_raspberry_pis_get_what_their_own_index_has(
     into = tmp_path / "into"
     into.mkdir()
     there = Interpreter("cp311", f"manylinux_2_36_{machine}")
-    assert not pip.download(pip.find(), there, ["plain", "native"], tmp_path, into)
+    assert not pip.download(pip.Target(there), ["plain", "native"], tmp_path, into)
     wheels = [f"native-1.0-cp311-cp311-linux_{machine}.whl", "plain-1.0-py3-none-any.whl"]
     assert sorted(one.name for one in into.iterdir()) == wheels
     other = Interpreter("cp311", "manylinux_2_36_ppc64le")
-    assert pip.download(pip.find(), other, ["native"], tmp_path, into).text == "there is no wheel of native"
+    assert pip.download(pip.Target(other), ["native"], tmp_path, into).text == "there is no wheel of native"
 
 
 @pytest.mark.timeout(300)

@@ -1,4 +1,4 @@
-"""Serves one client at a time: a child calls the functions, and this process relays frames and output.
+"""Serves one client at a time: children call the functions, and this process relays frames and output.
 
 So the client learns how a child has died, and hears of the worker while a function holds the interpreter.
 """
@@ -13,20 +13,23 @@ import signal
 import socket
 import sys
 import time
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from . import calls, wire
+from . import wire
 
 _PIECE: Final = 256 * 1024
 #: Seconds in which a client has to prove its key, and in which it has to take a piece of a frame.
 _PROOF_S, _SEND_S = 10.0, 120.0
 
 
-class _Session:
+class _Relay:
     """A client with its child."""
 
-    def __init__(self, client: socket.socket, listener: socket.socket) -> None:
+    def __init__(
+        self, client: socket.socket, listener: socket.socket, serve: Callable[[socket.socket], None]
+    ) -> None:
         self._client = client
         self._child, inside = socket.socketpair()
         pipes = {kind: os.pipe() for kind in (wire.Kind.OUT, wire.Kind.ERR)}
@@ -38,7 +41,7 @@ class _Session:
                     os.dup2(end, number)
                 for connection in (client, listener, self._child):
                     connection.close()
-                calls.serve(inside.makefile("rwb"))
+                serve(inside)
             finally:
                 os._exit(1)
         inside.close()
@@ -107,7 +110,7 @@ class _Session:
             self._send(kind, os.read(self._output[kind], _PIECE))
 
     def _report_death(self, options: int) -> None:
-        """Tell the client how the child has ended, and end the session; nothing if it runs."""
+        """Tell the client how the child has ended, and end the connection; nothing if it runs."""
         ended, status = os.waitpid(self._pid, options)
         if not ended:
             return
@@ -145,11 +148,12 @@ def main() -> None:
     key, client = os.environ.pop(wire.KEY_VARIABLE), None
     sys.path.insert(1, os.getcwd())  # noqa: PTH109 - pathlib is slow to import; own modules are here
     with socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"]))) as listener:
-        calls.prepare()
+        from .sessions import serve  # noqa: PLC0415 - after the port is open, while the client connects
+
         gc.freeze()  # a collection in a child would copy all pages
         gc.enable()
         while True:
             if client := client or _accept(listener, key):
-                session, client = _Session(client, listener), None
-                with contextlib.closing(session), contextlib.suppress(OSError):
-                    client = session.relay(listener, key)
+                relay, client = _Relay(client, listener, serve), None
+                with contextlib.closing(relay), contextlib.suppress(OSError):
+                    client = relay.relay(listener, key)

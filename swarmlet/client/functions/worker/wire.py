@@ -1,14 +1,15 @@
 """The frames between a client and a worker of the same version, and the proof that both have one key.
 
-A frame is a kind, a length and a body. The client sends ``INITIALIZE`` or ``CALLS``, and waits for
-``RESULTS`` or ``DIED``; ``OUT``, ``ERR`` and ``PING`` may come in between. Only the contents of frames are
-pickled, so that a client can read all of them without trusting the node.
+A frame is a kind, a length and a body. After ``INITIALIZE`` or ``CALLS`` the client waits for ``RESULTS`` or
+``DIED``; ``OUT``, ``ERR`` and ``PING`` may come in between. Other frames have no answer. Only the contents of
+frames are pickled, so that a client can read all of them without trusting the node.
 """
 
 from __future__ import annotations
 
 import enum
 import hmac
+import io
 import os
 import struct
 from collections.abc import Iterator, Sequence
@@ -23,7 +24,14 @@ MOST_FRAME_BYTES: Final = MOST_BYTES + 2 * CHUNK_BYTES
 #: Seconds between signs of life of a worker.
 PING_S: Final = 2.0
 KEY_VARIABLE: Final = "SWARM_WORKER_KEY"
+#: Reasons in a frame of ``UNSENT`` for which the client has advice.
+OUT_OF_MEMORY: Final = "out of memory"
+NOT_AWAITED: Final = "the function is async, and nothing has awaited it"
+NOT_RUN: Final = "it is a generator, which has not run"
+#: Bytes of the name of a piece.
+NAME_BYTES: Final = 16
 _NONCE_BYTES: Final = 32
+_COPIED_BYTES: Final = 64 * 1024
 
 Bytes = bytes | bytearray | memoryview
 
@@ -31,18 +39,35 @@ Bytes = bytes | bytearray | memoryview
 class Kind(enum.IntEnum):
     """The kinds of frames."""
 
-    INITIALIZE = enum.auto()  # a function without arguments, whose globals later functions share
-    FUNCTION = enum.auto()  # the function of the next calls
-    JSON_FUNCTION = enum.auto()  # the same, with results as JSON
-    CALLS = enum.auto()  # frames of ``VALUE``, each with arguments and keywords
+    SESSION = enum.auto()  # JSON that chooses or starts the process for the next frames (``sessions.py``)
+    PAUSE = enum.auto()  # that process waits until its session is chosen again
+    PIECE = enum.auto()  # a name, and a large part of pickles to keep
+    DROP = enum.auto()  # the names of pieces that are no longer needed
+    INITIALIZE = enum.auto()  # a pickle: a function without arguments, whose globals later functions share
+    FUNCTION = enum.auto()  # a pickle: the function of the next calls
+    FRESH_FUNCTION = enum.auto()  # the same, but it is unpickled for each call
+    CALLS = enum.auto()  # a pickle for each call, with its arguments (``Form``)
     RESULTS = enum.auto()  # a frame for each of the first calls; the others have not begun
-    VALUE = enum.auto()
+    VALUE = enum.auto()  # a pickle in one part, or a result
+    PARTS = enum.auto()  # a pickle in several parts: frames of ``VALUE``, and of ``PIECE`` with only a name
     RAISED = enum.auto()  # two frames of ``VALUE``: JSON that describes an exception, and its pickle
     UNSENT = enum.auto()  # why a result cannot be sent
     OUT = enum.auto()
     ERR = enum.auto()
     PING = enum.auto()
     DIED = enum.auto()  # the exit code of the process that called the function, negative for a signal
+
+
+class Form:
+    """The forms of arguments. Their pickle begins with a pair: the form, and what is said here."""
+
+    #: The positional arguments.
+    WHOLE: Final = 0
+    #: The keyword of each argument, or ``None``. Each argument follows as a pickle of its own, so that a
+    #: large one has the same pieces in all calls.
+    APART: Final = 1
+    #: The positional arguments of several calls, whose result is one list.
+    ROWS: Final = 2
 
 
 class Stream(Protocol):
@@ -73,6 +98,28 @@ class BoundedBuffer(bytearray):
         if len(self) + memoryview(data).nbytes > MOST_BYTES:
             raise TooLargeError
         self.extend(data if isinstance(data, bytes | bytearray) else data.raw())  # type: ignore[attr-defined]
+
+
+class _Joined(io.RawIOBase):
+    def __init__(self, parts: Sequence[Bytes]) -> None:
+        self._parts = [memoryview(part) for part in reversed(parts) if part]
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> int:  # type: ignore[override]
+        part = self._parts.pop() if self._parts else memoryview(b"")
+        size = min(len(part), len(buffer))
+        buffer[:size] = part[:size]
+        self._parts += [part[size:]] if size < len(part) else []
+        return size
+
+
+def joined(parts: Sequence[Bytes]) -> io.BufferedIOBase:
+    """Return a file that reads some parts in turn, and holds no copy of large ones."""
+    if len(parts) == 1 and len(parts[0]) < _COPIED_BYTES:
+        return io.BytesIO(parts[0])
+    return io.BufferedReader(_Joined(parts))
 
 
 def frame(kind: Kind, body: Bytes) -> list[Bytes]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from typing import Final
 
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.feasibility.facts import Capacity, demand_of
@@ -13,6 +14,8 @@ from swarmlet.model.uploads import InterpreterList, InterpreterView
 from swarmlet.model.workload import Resources
 from swarmlet.model.workload_requests import SubmitRequest
 
+_MOST_PATCH: Final = 999
+
 
 async def listing(context: Context, request: SubmitRequest) -> InterpreterList:
     """List the interpreters for which a workload needs its packages.
@@ -21,6 +24,7 @@ async def listing(context: Context, request: SubmitRequest) -> InterpreterList:
     """
     demand, cluster = demand_of(workload_spec(request, "0" * 16)), context.services.cluster
     rooms: defaultdict[tuple[str, str, str], dict[str, int]] = defaultdict(dict)
+    patches: dict[str, int] = {}
     for uid, node in cluster.nodes.items():
         place, python = cluster.groups.find(uid), node.profile.python
         # A removed node has no place any more.
@@ -30,9 +34,17 @@ async def listing(context: Context, request: SubmitRequest) -> InterpreterList:
             glibc = node.profile.glibc or ""
             known = glibc if is_known(Interpreter(python.abi, glibc)) else ""
             rooms[python.abi, python.platform, known][node.name] = room_on(facts.capacity, demand.resources)
+            patches[node.name] = min(max(0, node.profile.python_patch or 0), _MOST_PATCH)
     least = int(any(room for group in rooms.values() for room in group.values()))
     items = (
-        InterpreterView(abi=abi, platform=platform, nodes=nodes, glibc=glibc, room=sum(group.values()))
+        InterpreterView(
+            abi=abi,
+            platform=platform,
+            nodes=nodes,
+            glibc=glibc,
+            room=sum(group.values()),
+            patch=min(map(patches.__getitem__, nodes)),
+        )
         for (abi, platform, glibc), group in sorted(rooms.items())
         if (nodes := tuple(sorted(name for name, room in group.items() if room >= least)))
     )

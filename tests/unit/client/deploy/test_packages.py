@@ -26,9 +26,9 @@ def wheel(name: str) -> File:
 
 
 def test_pip_is_asked_for_wheels_of_the_other_machine_only() -> None:
-    asked = ["smbus2==0.5.0", "requirements.txt", "--index-url=x"]
-    said = pip.words(Interpreter("cp312", "musllinux_1_2_armv7l"), asked, Path("/into"))
-    assert {"--only-binary=:all:", "--python-version=3.12", "--abi=cp312", "--dest=/into"} <= {*said}
+    target = pip.Target(Interpreter("cp312", "musllinux_1_2_armv7l"), 7)
+    said = pip.words(target, ["smbus2==0.5.0", "--index-url=x"], ["requirements.txt"], Path("/into"))
+    assert {"--only-binary=:all:", "--python-version=3.12.7", "--abi=cp312", "--dest=/into"} <= {*said}
     assert said[said.index("--platform") + 1] == "musllinux_1_2_armv7l"
     assert said[said.index("--requirement") + 1] == "requirements.txt"
     assert said[said.index("--") :] == ["--", "smbus2==0.5.0", "--index-url=x"]

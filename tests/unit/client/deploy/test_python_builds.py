@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import io
+import json
+import re
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
+from urllib.parse import unquote
 from urllib.request import url2pathname
 
 import pytest
@@ -56,10 +61,10 @@ def test_nodes_get_a_build_where_their_own_python_does_not_serve(nodes, wanted, 
 
 
 def test_a_build_is_known_by_its_program_whatever_its_name(tmp_path):
-    (tmp_path / "file").write_bytes(archive("python/bin/python3.15"))
+    (tmp_path / "file").write_bytes(archive("python/bin/python3.19"))
     added = python_builds.add(tmp_path / "file")
-    assert (added.version, added.processor, python_builds.stored().items) == ("3.15", "aarch64", (added,))
-    assert ("3.15" in python_builds.versions("aarch64"), "3.15" in python_builds.versions("x86_64")) == (
+    assert (added.version, added.processor, python_builds.stored().items) == ("3.19", "aarch64", (added,))
+    assert ("3.19" in python_builds.versions("aarch64"), "3.19" in python_builds.versions("x86_64")) == (
         True,
         False,
     )
@@ -97,3 +102,21 @@ def test_a_build_is_downloaded_once_and_only_with_its_digest(monkeypatch):
     first = python_builds.get("3.12", "aarch64", print).request
     published.unlink()
     assert (python_builds.get("3.12", "aarch64", print).request, first.digest) == (first, digest)
+
+
+def test_the_builds_are_those_of_the_pinned_uv(tmp_path: Path) -> None:
+    uv = [str(Path(sys.executable).with_name("uv")), "python", "--offline", "--no-config", "--no-cache"]
+    listing = [*uv, "list", "--all-versions", "--all-platforms", "--all-arches", "--only-downloads"]
+    listed = json.loads(subprocess.check_output([*listing, "--output-format=json"]))
+    keys = {one["url"].rpartition("/download/")[2]: one["key"] for one in listed}
+    released = (re.fullmatch(r"cpython-3\.(\d+)\.\d+-linux-x86_64-gnu", key) for key in keys.values())
+    assert f"3.{max(int(found[1]) for found in released if found)}" in python_builds.versions("x86_64")
+    for (version, processor), digest in python_builds.DIGESTS.items():
+        path = "/".join(python_builds.address(version, processor).split("/")[-2:])
+        (other := tmp_path / unquote(path)).parent.mkdir(exist_ok=True)
+        tarfile.open(other, "w:gz").close()
+        places = ("--no-bin", f"--install-dir={tmp_path}/installed", f"--mirror={tmp_path.as_uri()}")
+        said = subprocess.run(
+            [*uv, "install", *places, keys[path]], capture_output=True, text=True, check=False
+        )
+        assert re.search(rf"Expected:\s+{digest}", said.stderr), said.stderr

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.client.functions.dispatch import Call, Dispatcher, Job, Worker
+from swarmlet.client.functions.pieces import Pickled
 
 
 def queued(count: int, retries: int = 2) -> tuple[Dispatcher, list[Call]]:
     dispatcher, job = Dispatcher(), Job("function", retries)
-    calls = [Call(job, str(number), b"x", print) for number in range(count)]
+    calls = [Call(job, str(number), Pickled((b"x",), 1), print) for number in range(count)]
     for call in calls:
         dispatcher.add(call)
     return dispatcher, calls
@@ -48,16 +50,25 @@ def test_chunks_grow_while_calls_are_short_and_shrink_to_what_a_worker_managed()
     assert sizes == [1, 2, 4, 8, 16, 32, 64, 128, 256, 256, 3]
 
 
-def test_a_long_call_is_repeated_only_if_its_node_is_the_slower_one() -> None:
-    for seconds, is_repeated in ((0.2, False), (2, True)):
-        (dispatcher, calls), fast, other = queued(3), Worker("server"), Worker("pi")
-        dispatcher.take(fast, 0)
-        dispatcher.take(other, 0)
-        dispatcher.answer(fast, 1, 0.2)
-        dispatcher.answer(other, 1, seconds)
-        assert dispatcher.take(other, 2) == calls[2:]
-        assert dispatcher.take(fast, 2.5) == []
-        assert dispatcher.take(fast, 60) == (calls[2:] if is_repeated else [])
+@pytest.mark.parametrize(
+    ("earlier", "repeats", "is_repeated"),
+    [
+        ([2, 2], True, True),
+        ([2, 2], False, False),
+        ([], True, False),
+        ([9], True, False),
+        ([9, 0.2], True, False),
+    ],
+)
+def test_a_long_call_is_repeated_only_if_its_node_was_measured_as_slow(earlier, repeats, is_repeated) -> None:
+    (dispatcher, calls), fast, other, now = queued(len(earlier) + 2), Worker("server"), Worker("pi"), 0.0
+    calls[0].job.repeats = repeats
+    for worker, seconds in [(fast, 0.2), *((other, one) for one in earlier)]:
+        dispatcher.take(worker, now)
+        dispatcher.answer(worker, 1, now := now + seconds)
+    assert dispatcher.take(other, now) == calls[-1:]
+    assert dispatcher.take(fast, now + 0.5) == []
+    assert dispatcher.take(fast, now + 60) == (calls[-1:] if is_repeated else [])
 
 
 def test_a_paused_job_begins_no_call_but_repeats_lost_ones() -> None:

@@ -33,11 +33,11 @@ def test_a_function_needs_what_it_refers_to_and_what_it_imports() -> None:
         return inner, pytest.approx
 
     needed = imports.resolve(function_of(work).modules)
-    assert (needed.installed, needed.own) == ({"yaml", "pytest"}, set())
+    assert (needed.installed, needed.own) == ({"yaml", "pytest"}, {})
 
 
 def test_a_plain_lambda_needs_no_package() -> None:
-    assert imports.resolve(function_of(lambda n: n + 1).modules) == (set(), set(), set())
+    assert imports.resolve(function_of(lambda n: n + 1).modules) == (set(), {}, set(), set(), {})
 
 
 def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
@@ -51,8 +51,9 @@ def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
         "beside.py": "syntax error(",
         "unused.py": "",
     })  # fmt: skip
-    needed = imports.resolve(imports.in_source(tmp_path / "train.py"), tmp_path)
-    assert needed == ({"yaml"}, {tmp_path / "shop", tmp_path / "beside.py"}, {"nowhere"})
+    needed = imports.of_script(tmp_path / "train.py", only_beside=False)
+    own = {"shop": (tmp_path / "shop",), "beside": (tmp_path / "beside.py",)}
+    assert needed == ({"yaml"}, own, {"nowhere"}, {"yaml", "nowhere"}, {})
 
 
 def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: Path) -> None:
@@ -60,7 +61,7 @@ def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: P
     write(tmp_path, {".gitignore": "*.csv\n_version.py\n"} | {f"shop/{name}": "" for name in names})
     subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
     warnings: list[str] = []
-    (package,) = own_files.packed([tmp_path / "shop"], warnings.append)
+    (package,) = own_files.packed({"shop": [tmp_path / "shop"]}, warnings.append)
     with tarfile.open(fileobj=BytesIO(b"".join(package.read()))) as archive:
         assert archive.getnames() == ["__init__.py", "_version.py", "data", "data/a.txt"]
     assert "fast.so is compiled" in warnings[0]
@@ -87,7 +88,7 @@ def test_the_argument_comes_before_the_block_and_that_before_what_is_installed(t
     assert requirement_sources.chosen(None, script, ["yaml"], print).requirements == ("apples==1",)
     script.write_text("")
     source = requirement_sources.chosen(None, script, ["yaml"], print)
-    assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment")
+    assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment", ())
 
 
 def test_a_cached_function_of_the_program_travels_by_value_and_one_of_a_module_by_its_name() -> None:
@@ -95,6 +96,6 @@ def test_a_cached_function_of_the_program_travels_by_value_and_one_of_a_module_b
     def fibonacci(n: int) -> int:
         return n if n < 2 else fibonacci(n - 1) + fibonacci(n - 2)
 
-    copy = calls._Caller()._load(function_of(fibonacci).pickled)
+    copy = calls.Loader(function_of(fibonacci).pickled.parts).load()
     assert (copy(30), copy.cache_info().maxsize, fibonacci.cache_info().misses) == (832040, 7, 0)
     assert "swarmlet.client.deploy.pip" in function_of(pip.find).modules

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from packaging.specifiers import SpecifierSet
 
-from swarmlet.manifests.deploy_file.script_metadata import allows, metadata
+from swarmlet.manifests.deploy_file.script_metadata import allows, metadata, oversight
 
 BLOCK = '# /// script\n# requires-python = ">=3.12"\n#\n# dependencies = [\n#   "rich<15",\n# ]\n# ///\n'
 
@@ -16,7 +16,7 @@ BLOCK = '# /// script\n# requires-python = ">=3.12"\n#\n# dependencies = [\n#   
     "text", [BLOCK, f"\ufeff{BLOCK}", f"#!/bin/x\n{BLOCK}# more\n", BLOCK.replace("\n", "\r\n")]
 )
 def test_a_block_is_found_however_the_file_was_saved(text):
-    assert metadata(text) == (("rich<15",), ">=3.12")
+    assert metadata(text) == (("rich<15",), ">=3.12", ())
 
 
 @pytest.mark.parametrize(
@@ -49,3 +49,22 @@ CLAUSES = st.from_regex(
 def test_a_range_allows_the_versions_that_packaging_does(clauses, minor):
     expected = any(f"3.{minor}.{patch}" in SpecifierSet(clauses) for patch in range(10))
     assert allows(clauses, f"3.{minor}") == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('# /// script \n# dependencies = ["a"]\n# ///', "line 1: the block is ignored"),
+        ('#!/bin/python\n# /// script\n\n# dependencies = ["a"]\n# ///', "line 3: the block is ignored"),
+        ('# /// script\n# dependencies = ["a"]\nimport a', "line 3: the block is ignored"),
+        ('# /// script\n# dependencies = ["a"]\n# /// ', "line 3: the block is ignored"),
+        ('# /// script\n#\n# requirements = ["a"]\n# ///', "line 3: requirements is ignored"),
+        (
+            '# /// script\n# dependencies = [\n#  "a==1",\n# "b>=1"]\n# [tool.uv]\n# no-index = true\n# ///',
+            "",
+        ),
+        ("import a", ""),
+    ],
+)
+def test_a_block_that_does_not_count_is_named_with_its_line(text: str, said: str) -> None:
+    assert oversight(text)[: len(said) or None] == said

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from swarmlet.manifests.deploy_file.requirements import Requirements
+from swarmlet.manifests.deploy_file.requirements import Requirements, Script
 from swarmlet.manifests.deploy_file.scripts import prepared
 from swarmlet.manifests.document import Value, read
 
@@ -15,6 +15,7 @@ HERE = frozenset({
 })  # fmt: skip
 
 
+BOTH = "requires-python and dependencies"
 BLOCK = b'# /// script\n# requires-python = ">=3.12"\n# dependencies = ["rich"]\n# ///\n'
 
 
@@ -33,8 +34,8 @@ def looked(fields: str) -> tuple[Value, dict[str, tuple[str, ...]], list[str]]:
 @pytest.mark.parametrize(
     ("fields", "asked"),
     [
-        ("source: sensor.py", Requirements(("rich",), "", ">=3.12", "requires-python and dependencies")),
-        ("source: app", Requirements(("rich",), "", ">=3.12", "requires-python and dependencies")),
+        ("source: sensor.py", Requirements(("rich",), "", ">=3.12", BOTH, Script("sensor.py", ()))),
+        ("source: app", Requirements(("rich",), "", ">=3.12", BOTH, Script("app/__main__.py", ()))),
         (
             "source: app, requirements: [], python_version: 3.20",
             Requirements((), "3.20", ">=3.12", "requires-python"),

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import subprocess
 import sys
+import threading
 import zipfile
 from pathlib import Path
 
@@ -17,7 +19,7 @@ from swarmlet.model.spec import File
 from swarmlet.model.spec import Packages as PackagesOf
 from swarmlet.model.workload import Assignment, Kind
 from swarmlet.system import interpreter
-from swarmlet.workloads.processes import bytecode, python_packages
+from swarmlet.workloads.processes import bytecode, package_store
 from swarmlet.workloads.processes.python_packages import Environment, Packages, variables_of
 from swarmlet.workloads.processes.readable_paths import SYSTEM
 from tests.fakes.records import spec
@@ -45,7 +47,8 @@ def spawn(command, paths):
 
 
 def python(name: str, module: str, made_for: Interpreter | None = None) -> Assignment:
-    made = PackagesOf(made_for or interpreter.own() or Interpreter("cp311"), (File("a.whl", module, 1),))
+    files = tuple(File("a.whl", one, 1) for one in module.split())
+    made = PackagesOf(made_for or interpreter.own() or Interpreter("cp311"), files)
     return Assignment(name, "w", 0, 1, spec(kind=Kind.PYTHON, packages=(made,)))
 
 
@@ -60,8 +63,52 @@ def test_packages_are_shared_and_go_when_nobody_needs_them(tmp_path: Path) -> No
         assert Path(places[0] or "", "one.py").exists()
         for name in "123":
             packages.leave(name)
+        for one in (tmp_path / "packages").iterdir():
+            os.utime(one, (0, 0))
         await packages.sweep([other])
-        assert [str(one) for one in (tmp_path / "packages").iterdir()] == [places[2]]
+        assert [str(one.parent) for one in sorted(tmp_path.glob("packages/*/*.py"))][:1] == [places[2]]
+        assert [one.name for one in tmp_path.glob("packages/*/*.py")] == ["two.py"] * 2
+
+    asyncio.run(live())
+
+
+def test_environments_share_their_files_and_the_last_ones_stay(tmp_path: Path) -> None:
+    async def live() -> None:
+        brought = Brought(tmp_path)
+        packages, places = Packages(tmp_path / "packages", brought), []
+        for number in range(6):
+            places.append(Path((await packages.get(python("1", f"large small{number}"), spawn)).packages))
+            packages.leave("1")
+            os.utime(places[-1], (0, places[-1].stat().st_mtime - 10 + number))
+        await packages.sweep([])
+        assert [place.exists() for place in places] == [False] * 2 + [True] * 4
+        assert len({(place / "large.py").stat().st_ino for place in places[2:]}) == 1
+        await packages.get(python("1", "large small2"), spawn)
+        assert brought.asked == ["large", *(f"small{number}" for number in range(6))]
+
+    asyncio.run(live())
+
+
+def test_a_start_does_not_wait_for_packages_that_it_does_not_need(tmp_path: Path) -> None:
+    begun, go_on = threading.Event(), threading.Event()
+
+    def held(command, paths):
+        begun.set()
+        go_on.wait(60)
+        return spawn(command, paths)
+
+    async def live() -> None:
+        packages = Packages(tmp_path / "packages", Brought(tmp_path))
+        first = asyncio.ensure_future(packages.get(python("1", "large"), held))
+        await asyncio.to_thread(begun.wait, 60)
+        sharing = [
+            asyncio.ensure_future(packages.get(python(f"s{n}", "large more"), spawn)) for n in range(50)
+        ]
+        await packages.get(python("2", "small"), spawn)
+        assert not any(one.done() for one in (first, *sharing))
+        first.cancel()
+        go_on.set()
+        assert Path((await asyncio.gather(*sharing))[0].packages, "large.py").exists()
 
     asyncio.run(live())
 
@@ -104,7 +151,7 @@ def test_packages_stand_where_pip_would_put_them(tmp_path: Path) -> None:
     for path, text in files.items():
         path.parent.mkdir(exist_ok=True)
         path.write_text(text)
-    python_packages._write_start(packages)
+    package_store.write_start(packages)
     own = spec(kind=Kind.PYTHON, env={"PYTHONPATH": str(lib)})
     program = [sys.executable, "-c", "import asyncio, msgspec, both, by_pth"]
     said = subprocess.check_output(program, env=variables_of(own, Environment(str(packages)), ""), text=True)

@@ -1,0 +1,222 @@
+"""Pickles values for ``worker/definitions.py``, and notes which modules the nodes need to load them.
+
+cloudpickle takes the functions and classes of the program apart. This adds their tokens and versions, and
+covers what cloudpickle would send as a name that means nothing on a node.
+"""
+
+from __future__ import annotations
+
+import functools
+import marshal
+import operator
+import sys
+import typing
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
+from typing import Any, Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+import cloudpickle
+
+from swarmlet.client.environment import plugins
+from swarmlet.client.functions import bytecode
+from swarmlet.client.functions.pieces import Writer
+from swarmlet.client.functions.worker import definitions, wire
+from swarmlet.client.functions.worker.definitions import MAIN
+from swarmlet.model.digest import sha256
+
+#: The generators behind ``random.random`` and ``numpy.random.rand``, by their classes. Each worker uses its
+#: own: copies would all draw the same numbers.
+_SHARED_GENERATORS: Final = {"Random": ("random", "_inst"), "RandomState": ("numpy.random.mtrand", "_rand")}
+_CACHED: Final = type(functools.cache(abs))
+_ALIAS: Final = getattr(typing, "TypeAliasType", None)
+#: The parts of a reduction that has a function to set its state.
+_WITH_SETTER: Final = 6
+#: A global that the initializer replaces travels all the same if it has at most so many bytes.
+_SMALL_BYTES: Final = 10**6
+
+
+@dataclass
+class Notes:
+    """What is known and found while the values of one session are pickled.
+
+    Attributes:
+        has_versions: Whether workers take what the program changes during the session, as for an executor.
+        assigned: The globals that the initializer assigns.
+        modules: Gets the modules that the pickles refer to, or that their code imports.
+        originals: Gets the functions, classes and namespaces that travel, by their tokens.
+    """
+
+    has_versions: bool = False
+    assigned: bytecode.Assigned = bytecode.Assigned()  # noqa: RUF009 - it cannot change
+    modules: set[str] = field(default_factory=set)
+    originals: dict[Hashable, object] = field(default_factory=dict)
+
+
+class _Call(NamedTuple):
+    """Is unpickled as the result of a call."""
+
+    function: Callable[..., object]
+    arguments: tuple[object, ...]
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return self.function, self.arguments
+
+
+class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
+    """Pickles by value what has a name only in this program."""
+
+    def reducer_override(self, value: Any) -> Any:  # noqa: PLR0911 - one for each kind
+        """Return how a value is rebuilt."""
+        if isinstance(value, CodeType):  # cloudpickle would drop the name of its file, which tracebacks need
+            return marshal.loads, (marshalled(value),)
+        if (shared := _SHARED_GENERATORS.get(type(value).__name__)) and value is _attribute(*shared):
+            return getattr, (sys.modules[shared[0]], shared[1])
+        if type(value) is WeakKeyDictionary:  # ``functools.singledispatch`` has one
+            return WeakKeyDictionary, (dict(value),)
+        if isinstance(value, _CACHED) and _is_local(value):  # the copy begins with an empty cache
+            decorator = _Call(functools.lru_cache, tuple(value.cache_parameters().values()))
+            return operator.call, (decorator, value.__wrapped__)
+        if type(value) is typing.NewType and _is_local(value):
+            return typing.NewType, (value.__name__, value.__supertype__), {"__module__": value.__module__}
+        if type(value) in (typing.ParamSpec, typing.TypeVarTuple) and _is_local(value):
+            return type(value), (value.__name__,)
+        if type(value) is _ALIAS and _is_local(value):
+            return _reduced_alias(value)
+        return super().reducer_override(value)
+
+
+class _Versions(_Values):
+    """Pickles a value without the globals of functions and the content of classes, which have versions."""
+
+    def reducer_override(self, value: Any) -> Any:
+        """Return what counts for the version of a value."""
+        reduced = super().reducer_override(value)
+        if isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
+            if isinstance(value, type):
+                return int, (id(value),)
+            reduced[2][1]["__globals__"] = {}
+        return reduced
+
+
+class Pickler(_Values):
+    """Pickles values for workers."""
+
+    def __init__(self, file: Writer, notes: Notes) -> None:
+        super().__init__(file)
+        self._notes = notes
+
+    def reducer_override(self, value: Any) -> Any:
+        """Note the modules of a value, and return how it is rebuilt."""
+        reduced = super().reducer_override(value)
+        if isinstance(value, ModuleType):
+            self._need(value.__name__)
+        elif isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
+            return self._definition(value, reduced)
+        elif isinstance(value, type | FunctionType | BuiltinFunctionType):
+            self._need(value.__module__ if is_importable(value) else "")
+        else:  # a ufunc or a decorated function is pickled as a name, which no class of the pickle tells
+            for named in (value, type(value)):
+                self._need(named.__module__ if callable(named) and is_importable(named) else "")
+        return reduced
+
+    def _need(self, module: str) -> None:
+        if module not in {"", __name__, definitions.__name__} and module.partition(".")[0] != "cloudpickle":
+            self._notes.modules.add(module)
+
+    def _definition(self, value: type | FunctionType, reduced: tuple[Any, ...]) -> tuple[object, ...]:
+        """Return the reduction of a function or class of the program, from that of cloudpickle."""
+        make, arguments, state, _, _, set_state = reduced
+        variables, token = dict[str, tuple[bytes, object]](), (id(value), 0)
+        if isinstance(value, FunctionType):
+            arguments = (arguments[0], self._namespace(value, arguments[1]), *arguments[2:])
+            variables, state[1]["__globals__"] = self._variables(value, state[1]["__globals__"]), {}
+            token = (id(value), hash(value.__code__))
+        version = b""
+        if isinstance(value, type) or is_importable(value):  # other functions are values, as closures are
+            self._notes.originals[token] = value
+            name = value.__qualname__ if _attribute(MAIN, value.__qualname__) is value else ""
+            make, arguments, version = (
+                definitions.define,
+                (token, name, make, arguments),
+                self._version(state),
+            )
+        return make, arguments, (set_state, state, version, variables), None, None, definitions.fill
+
+    def _namespace(self, function: FunctionType, attributes: dict[str, object]) -> _Call:
+        own = function.__globals__
+        self._notes.modules.update(bytecode.imported_in(function.__code__, own.get("__package__") or ""))
+        self._notes.modules.update(plugins.modules_of(bytecode.plugin_groups(function)))
+        token = MAIN if own is _attribute(MAIN, "__dict__") else id(own)
+        self._notes.originals[token] = own
+        return _Call(definitions.namespace, (token, attributes))
+
+    def _variables(self, function: FunctionType, used: dict[str, object]) -> dict[str, tuple[bytes, object]]:
+        """Return the version and the value of each global of a function that a worker needs."""
+        assigned = self._notes.assigned
+        if function.__globals__ is _attribute(MAIN, "__dict__"):  # a worker has its own
+            used.pop("__file__", None)
+        for name in used.keys() & assigned.maybe if id(function.__globals__) == assigned.namespace else ():
+            if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
+                used[name] = None
+        return {name: (self._version(value), value) for name, value in used.items()}
+
+    def _version(self, value: object) -> bytes:
+        if not self._notes.has_versions:
+            return b""
+        digest = sha256()
+        _Versions(SimpleNamespace(write=lambda data: digest.update(_raw(data)))).dump(value)
+        return digest.digest()[: wire.NAME_BYTES]
+
+
+def can_send(value: object, most_bytes: int = wire.MOST_BYTES) -> bool:
+    """Return whether a value can be pickled in so many bytes."""
+    try:
+        _Values(Writer(most_bytes)).dump(value)
+    except Exception:  # noqa: BLE001 - objects pickle themselves
+        return False
+    return True
+
+
+def is_importable(value: Any) -> bool:
+    """Return whether a function or a class is found under its name."""
+    found: object = sys.modules.get(str(getattr(value, "__module__", "")))
+    for name in str(getattr(value, "__qualname__", getattr(value, "__name__", ""))).split("."):
+        found = getattr(found, name, None)
+    return found is value
+
+
+def marshalled(code: CodeType) -> bytes:
+    """Return the bytes of code, the same each time where that is possible."""
+    try:
+        return marshal.dumps(code, 2)  # later formats depend on reference counts
+    except ValueError:  # from Python 3.14 on, slices are constants
+        return marshal.dumps(marshal.loads(marshal.dumps(code)))  # noqa: S302 - its own bytes
+
+
+def _is_local(value: Any) -> bool:
+    return value.__module__ == MAIN or not is_importable(value)
+
+
+def _is_taken_apart(reduced: object) -> bool:
+    return isinstance(reduced, tuple) and len(reduced) == _WITH_SETTER
+
+
+def _reduced_alias(alias: Any) -> tuple[object, ...]:
+    signs = {typing.TypeVarTuple: "*", typing.ParamSpec: "**"}
+    parameters = ", ".join(signs.get(type(one), "") + one.__name__ for one in alias.__type_params__)
+    try:
+        value = alias.__value__
+    except NameError:  # it names what only a type checker imports
+        value = Any
+    arguments = (alias.__name__, parameters and f"[{parameters}]")
+    return definitions.alias, arguments, (value,), None, None, definitions.set_alias
+
+
+def _raw(data: Any) -> Any:
+    return data.raw() if hasattr(data, "raw") else data
+
+
+def _attribute(module: str, name: str) -> object:
+    return getattr(sys.modules.get(module), name, None)

@@ -1,0 +1,136 @@
+"""Gives each ``map`` and each executor a new process, so that none sees what an earlier one has done.
+
+The processes take turns at the connection. This one forks them, and never runs the user's code. It imports
+the libraries that earlier ones have used, so that later ones start quickly.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import json
+import os
+import select
+import signal
+import socket
+import sys
+from collections.abc import Callable, Iterable
+from typing import NoReturn, TypedDict
+
+from . import calls, surroundings, wire
+from .pieces import Pieces
+from .wire import Kind
+
+
+class Request(TypedDict):
+    """A frame of ``SESSION``: the session's number, the ``others`` that go on, and how it starts."""
+
+    number: int
+    others: list[int]
+    is_json: bool
+    surroundings: surroundings.Surroundings
+
+
+class _Stream:
+    """A connection that reads nothing ahead: the next frame may be for another process."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self.connection = connection
+        self._writer = connection.makefile("wb")
+
+    def read(self, size: int) -> bytes:
+        data = self.connection.recv(size, socket.MSG_WAITALL) if size else b""
+        while len(data) < size and (more := self.connection.recv(size - len(data), socket.MSG_WAITALL)):
+            data += more
+        return data
+
+    def write(self, data: wire.Bytes) -> None:
+        self._writer.write(data)
+
+    def flush(self) -> None:
+        self._writer.flush()
+
+
+class _Process:
+    """The process of one session."""
+
+    def __init__(self, work: Callable[[_Stream], NoReturn]) -> None:
+        near, far = socket.socketpair()
+        self._pid = os.fork()
+        if not self._pid:
+            try:
+                near.close()
+                work(_Stream(far))
+            finally:
+                os._exit(1)
+        far.close()
+        self._line = _Stream(near)
+
+    def turn(self) -> list[str] | int:
+        """Let it serve until it is paused; return the libraries that it has imported, or its exit code."""
+        with contextlib.suppress(OSError):
+            wire.send(self._line, Kind.SESSION, ())
+            while not select.select([self._line.connection], [], [], wire.PING_S)[0]:
+                ended, status = os.waitpid(self._pid, os.WNOHANG)  # its own children may hold its socket open
+                if ended:
+                    return os.waitstatus_to_exitcode(status)
+            return wire.receive(self._line)[1].decode().split()
+        return os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
+
+    def end(self) -> None:
+        os.kill(self._pid, signal.SIGKILL)
+        os.waitpid(self._pid, 0)
+
+
+def serve(connection: socket.socket) -> None:
+    """Answer the client's frames until the connection ends, or the process of a session dies."""
+    stream, pieces, processes, libraries = _Stream(connection), Pieces(), dict[int, _Process](), list[str]()
+    while True:
+        kind, body = wire.receive(stream)
+        if kind != Kind.SESSION:
+            pieces.change(kind, body)
+            continue
+        request: Request = json.loads(body)
+        for number in processes.keys() - {request["number"], *request["others"]}:
+            processes.pop(number).end()
+        if request["number"] not in processes:
+            _import(libraries)
+            processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request))  # noqa: B023
+        outcome = processes[request["number"]].turn()
+        if isinstance(outcome, int):
+            wire.send(stream, Kind.DIED, [str(outcome).encode()])
+            return
+        libraries = outcome
+
+
+def _work(line: _Stream, stream: _Stream, pieces: Pieces, request: Request) -> NoReturn:
+    before, environment, home = {*sys.modules}, dict(os.environ), os.getcwd()  # noqa: PTH109 - slow to import
+    surroundings.take(request["surroundings"])
+    caller = calls.Caller(stream, pieces, is_json=request["is_json"])
+    while True:
+        wire.receive(line)
+        caller.serve()
+        # Libraries read the environment at their import, and a fork has none of their threads.
+        is_safe = os.environ == environment and _has_one_thread()
+        files = ((name, _file_of(module)) for name, module in [*sys.modules.items()] if name not in before)
+        names = (name for name, file in files if is_safe and file and not file.startswith(f"{home}/"))
+        wire.send(line, Kind.PAUSE, [" ".join(names).encode()])
+
+
+def _file_of(module: object) -> str:
+    with contextlib.suppress(Exception):  # anything may be in ``sys.modules``; a lazy module must stay so
+        file: str = object.__getattribute__(module, "__dict__")["__file__"]
+        return os.path.abspath(file)  # noqa: PTH100 - as above
+    return ""
+
+
+def _has_one_thread() -> bool:
+    with contextlib.suppress(OSError):
+        return len(os.listdir("/proc/self/task")) == 1  # noqa: PTH208 - as above
+    return False
+
+
+def _import(names: Iterable[str]) -> None:
+    for name in names:
+        with contextlib.suppress(BaseException):  # the process that needs it will get the error
+            importlib.import_module(name)

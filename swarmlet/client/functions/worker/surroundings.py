@@ -1,0 +1,73 @@
+"""Makes the new process of a session look like the client's program: its script, files and logging."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import sys
+from collections.abc import Mapping
+from importlib.machinery import ModuleSpec
+from typing import TypedDict
+
+from . import definitions
+
+
+class Surroundings(TypedDict):
+    """What a process takes from the client's program.
+
+    Attributes:
+        package: The package of a script that runs by ``python -m``.
+        script: The path of the script in the worker's directory, though it is not there.
+        links: The further paths of files in that directory, each with the file's own.
+        log_format: The format of the root logger; empty if logging is not set up.
+        log_levels: The levels that loggers were given.
+    """
+
+    package: str
+    script: str
+    links: dict[str, str]
+    log_format: str
+    log_levels: dict[str, int]
+
+
+def take(given: Surroundings) -> None:
+    """Set this process up."""
+    main = vars(sys.modules[definitions.MAIN])
+    for name in [name for name in main if not name.startswith("__")]:
+        del main[name]
+    # multiprocessing does not look for the file of a main module with such a name.
+    spec = ModuleSpec(".".join(filter(None, (given["package"], definitions.MAIN))), None)
+    main.update(__spec__=spec, __package__=given["package"], __file__=os.path.abspath(given["script"]))  # noqa: PTH100
+    definitions.use_main_module()
+    _link(given["links"], given["script"])
+    if given["log_format"]:
+        with contextlib.suppress(ValueError):  # a format of another style
+            logging.basicConfig(format=given["log_format"])
+        logging.basicConfig()
+    for name, level in given["log_levels"].items():
+        logging.getLogger(name).setLevel(level)
+    own = {one.removesuffix(".py") for one in os.listdir() if _is_module(one)}  # noqa: PTH208 - as below
+    for name in own & sys.stdlib_module_names:
+        sys.modules.pop(name, None)  # the worker has imported the standard one
+    _seed()
+
+
+def _is_module(name: str) -> bool:
+    return name.endswith(".py") or os.path.exists(f"{name}/__init__.py")  # noqa: PTH110 - pathlib is slow to import
+
+
+def _link(links: Mapping[str, str], script: str) -> None:
+    for path, own in (*links.items(), (script, "")):
+        with contextlib.suppress(OSError):  # an earlier session has made it
+            os.makedirs(os.path.dirname(path) or ".", exist_ok=True)  # noqa: PTH103, PTH120 - as above
+            if own:
+                os.symlink(os.path.abspath(own), path)  # noqa: PTH100, PTH211 - as above
+
+
+def _seed() -> None:
+    """Seed the generators of libraries that were imported before the fork; ``random`` does that itself."""
+    if numpy := sys.modules.get("numpy.random"):
+        numpy.seed()
+    if generator := getattr(sys.modules.get("torch"), "default_generator", None):
+        generator.seed()

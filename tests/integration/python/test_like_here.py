@@ -1,0 +1,259 @@
+"""Programs give the same output on the nodes as with ``ProcessPoolExecutor``, and get the user's packages."""
+
+# ruff: noqa: F811
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+import unittest
+import zipfile
+from pathlib import Path
+
+import cloudpickle
+import pytest
+
+from swarmlet.system import interpreter
+from tests.integration.harness import World
+from tests.integration.python.test_python import index  # noqa: F401 - a fixture
+from tests.integration.python.two_nodes import ROOT, access, swarm, world  # noqa: F401 - fixtures
+
+pytestmark = [pytest.mark.timeout(240), pytest.mark.usefixtures("swarm")]
+
+CORPUS = ROOT / "tests/fixtures/like_here"
+UV = str(Path(sys.executable).with_name("uv"))
+NATIVE = "{0.abi}-{0.abi}-{0.platform}".format(interpreter.own())
+BUILT = '[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n'
+
+
+def run(folder: Path, way: str, python: str | Path = sys.executable) -> subprocess.CompletedProcess[str]:
+    path = f"{CORPUS}:{ROOT}:{sysconfig.get_path('purelib')}"
+    env = {**os.environ, "PYTHONPATH": path, "PYTHONDONTWRITEBYTECODE": "1", "WAY": way, "UV": UV}
+    return subprocess.run(
+        [python, "main.py"], cwd=folder, env=env, capture_output=True, text=True, timeout=120, check=False
+    )
+
+
+def same_output(folder: Path, python: str | Path = sys.executable) -> str:
+    here, there = run(folder, "here", python), run(folder, "nodes", python)
+    assert (here.returncode, bool(here.stdout)) == (0, True), here.stderr
+    assert (there.returncode, there.stdout) == (0, here.stdout), there.stderr
+    assert re.findall("logged: .*", there.stderr) == re.findall("logged: .*", here.stderr)
+    assert "will lack" not in there.stderr
+    return there.stdout
+
+
+def write(folder: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def wheel(
+    folder: Path, name: str, who: str, version: str = "1.0", tag: str = "py3-none-any", *, more: str = ""
+) -> Path:
+    folder.mkdir(parents=True, exist_ok=True)
+    info = f"{name}-{version}.dist-info"
+    files = {
+        f"{name}/__init__.py": f"WHO = {who!r}\n",
+        f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{more}",
+        f"{info}/WHEEL": f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: {tag}\n",
+    }
+    with zipfile.ZipFile(path := folder / f"{name}-{version}-{tag}.whl", "w") as archive:
+        for file, text in {**files, f"{info}/RECORD": "".join(f"{one},,\n" for one in files)}.items():
+            archive.writestr(file, text)
+    return path
+
+
+def uv(folder: Path, *words: str | Path) -> None:
+    env = {
+        **os.environ,
+        "UV_OFFLINE": "1",
+        "UV_PYTHON": sys.executable,
+        "UV_NO_CONFIG": "",
+        "VIRTUAL_ENV": "",
+    }
+    env = {name: value for name, value in env.items() if value}
+    done = subprocess.run([UV, *words], cwd=folder, env=env, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def installed(folder: Path, *words: str | Path) -> Path:
+    uv(folder, "venv", "--allow-existing")
+    uv(folder, "pip", "install", "--no-index", "--python", ".venv", *words)
+    return folder / ".venv/bin/python"
+
+
+def asking(*modules: str) -> str:
+    answers = ", ".join(f"({name}.WHO, version({name!r}))" for name in modules)
+    return (
+        f"import {', '.join(modules)}\nfrom importlib.metadata import version\nfrom ways import mapped\n"
+        f"def ask(_):\n    return [{answers}]\nprint(mapped(ask, [0]))\n"
+    )
+
+
+@pytest.mark.parametrize("name", sorted(path.parent.name for path in CORPUS.glob("*/main.py")))
+def test_a_program_prints_the_same(name: str, tmp_path: Path) -> None:
+    same_output(
+        shutil.copytree(CORPUS / name, tmp_path / name),
+    )
+
+
+def test_the_executor_passes_the_tests_of_cpython(swarm) -> None:
+    theirs = pytest.importorskip("test.test_concurrent_futures.executor")
+    cloudpickle.register_pickle_by_value(theirs)  # nodes may lack the package test
+
+    class Tests(theirs.ExecutorTest, unittest.TestCase):
+        worker_count, executor_type = 5, staticmethod(lambda max_workers: swarm.executor(workers=max_workers))
+
+        def setUp(self) -> None:
+            self.executor = self.enterContext(swarm.executor(self.worker_count))
+
+        #: It gives the workers a second to start, and waits for six.
+        test_map_timeout = None
+
+    result = unittest.TestResult()
+    unittest.defaultTestLoader.loadTestsFromTestCase(Tests).run(result)
+    assert (result.failures, result.errors, result.testsRun > 5) == ([], [], True)
+
+
+def test_installed_packages_run_though_the_index_has_others_of_their_names(
+    tmp_path: Path, index: Path
+) -> None:
+    own = tmp_path / "company"
+    for name, version, tag in (("pure", "1.0+corp1", "py3-none-any"), ("native", "1.0", NATIVE)):
+        wheel(own, name, "the company", version, tag, more="Requires-Dist: below\n")
+        wheel(index, name, "a stranger", "1.0", tag)
+    wheel(own, "below", "the company")
+    wheel(index, "below", "a stranger", "99.0")
+    shutil.copy(wheel(index, "edited", "as published", tag=NATIVE), own)
+    python = installed(tmp_path, "-f", own, "--link-mode=copy", "pure", "native", "edited")
+    write(tmp_path, {"main.py": asking("pure", "native", "below", "edited")})
+    assert "as published" in same_output(tmp_path, python)
+    next(tmp_path.glob(".venv/lib/*/*/edited/__init__.py")).write_text("WHO = 'patched'")
+    assert "patched" in same_output(tmp_path, python)
+
+
+def test_a_fork_for_another_machine_is_refused_by_name(tmp_path: Path, index: Path) -> None:
+    sites = installed(tmp_path, wheel(tmp_path / "fork", "fast", "the fork", tag=NATIVE)).parents[1]
+    (tags,) = sites.glob("lib/*/*/fast-1.0.dist-info/WHEEL")
+    tags.write_text(tags.read_text().replace(NATIVE, "cp311-abi3-macosx_11_0_arm64"))
+    wheel(index, "fast", "a stranger", tag=NATIVE)
+    write(tmp_path, {"main.py": asking("fast")})
+    done = run(tmp_path, "nodes", sites / "bin/python")
+    assert (done.stdout, "SWL-406: fast 1.0 is installed here with other files" in done.stderr) == ("", True)
+
+
+def test_a_package_of_conda_gets_the_wheel_of_its_version(tmp_path: Path, index: Path) -> None:
+    python = installed(tmp_path, wheel(tmp_path / "conda", "boost", "the same"))
+    next(tmp_path.glob(".venv/lib/*/*/boost-1.0.dist-info/INSTALLER")).write_text("conda")
+    with zipfile.ZipFile(wheel(index, "boost", "the same", tag=NATIVE), "a") as archive:
+        archive.writestr("boost/lib.so", "")
+    program = "import boost, os\nfrom ways import mapped\n"
+    program += "print(mapped(lambda _: 'lib.so' in os.listdir(*boost.__path__), [0]))"
+    write(tmp_path, {"main.py": program})
+    assert (done := run(tmp_path, "nodes", python)).stdout == "[True]\n", done.stderr
+
+
+def test_an_editable_install_has_its_version_and_finds_its_plugins(tmp_path: Path, index: Path) -> None:
+    project = '[project]\nname = "{0}"\nversion = "2.5"\n'
+    project += '[project.entry-points."shop.steps"]\n{0} = "{0}.steps:step"\n'
+    for name in ("shop", "extra"):
+        write(
+            tmp_path / name, {"pyproject.toml": project.format(name) + BUILT, f"src/{name}/__init__.py": ""}
+        )
+        write(tmp_path / name, {f"src/{name}/steps.py": "def step(n):\n    return 2 * n"})
+    shop = (
+        "from importlib.metadata import entry_points, version\nWHO = version('shop'), "
+        "sorted((one.name, one.load()(3)) for one in entry_points(group='shop.steps'))"
+    )
+    write(tmp_path, {"shop/src/shop/__init__.py": shop, "main.py": asking("shop")})
+    assert "('extra', 6), ('shop', 6)" in same_output(tmp_path, installed(tmp_path, "-e", "shop", "./extra"))
+
+
+def test_a_uv_project_has_its_own_index_its_extras_and_its_paths(
+    world: World, tmp_path: Path, index: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, tag in (("billing", "py3-none-any"), ("native", NATIVE), ("learn", "py3-none-any")):
+        wheel(tmp_path / "company", name, "the company", tag=tag)
+        wheel(index, name, "a stranger", tag=tag)
+    project = (
+        '[project]\nname = "report"\nversion = "1"\nrequires-python = ">=3.11"\n'
+        'dependencies = ["billing", "native", "mylib"]\n[project.optional-dependencies]\nml = ["learn"]\n'
+        '[[tool.uv.index]]\nurl = "../company"\ndefault = true\n'
+        '[tool.uv.sources]\nmylib = {path = "../lib"}\n'
+    )
+    library = {
+        "pyproject.toml": f'[project]\nname = "mylib"\nversion = "3"\n{BUILT}',
+        "src/mylib/__init__.py": "WHO = 1",
+    }
+    write(tmp_path / "lib", library)
+    job = "import billing, learn, mylib, native\nprint(billing.WHO, learn.WHO, mylib.WHO, native.WHO)"
+    write(folder := tmp_path / "report", {"pyproject.toml": project, "job.py": job})
+    write(folder, {"main.py": asking("billing", "native", "learn", "mylib")})
+    for file in (tmp_path / "company").glob("*.whl"):
+        digest = hashlib.sha256(file.read_bytes()).hexdigest()
+        link = f'<a href="../{file.name}#sha256={digest}">{file.name}</a>'
+        write(tmp_path / "company", {f"{file.name.partition('-')[0]}/index.html": link})
+    uv(folder, "sync", "--extra", "ml")
+    same_output(folder, folder / ".venv/bin/python")
+
+    monkeypatch.setenv("UV", UV)
+    words = ("run", "--attach", "--python", str(folder / "job.py"))
+    assert world.stratoswarm_ok(*words) == "the company the company 1 the company\n"
+    wheel(tmp_path / "company", "billing", "somebody else")
+    assert (changed := world.stratoswarm(*words)).returncode, changed.stdout
+    assert ("billing" in changed.stderr, changed.stdout) == (True, ""), changed.stderr
+
+
+def test_a_script_has_its_own_sources_and_its_lock(
+    world: World, tmp_path: Path, index: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    wheel(tmp_path / "company", "billing", "the company")
+    wheel(index, "billing", "a stranger")
+    block = '# /// script\n# dependencies = ["billing"]\n'
+    block += '# [tool.uv]\n# no-index = true\n# find-links = ["company"]\n# ///\n'
+    write(tmp_path, {"job.py": f"{block}import billing\nprint(billing.WHO)"})
+    words = ("run", "--attach", "--python", str(tmp_path / "job.py"))
+    monkeypatch.setenv("UV", UV)
+    assert world.stratoswarm_ok(*words) == "the company\n"
+    uv(tmp_path, "lock", "--script", "job.py")
+    wheel(tmp_path / "company", "billing", "too new", "2.0")
+    assert world.stratoswarm_ok(*words) == "the company\n"
+
+    write(tmp_path, {"job.py": block.replace("script", "script ") + "import billing"})
+    said = world.stratoswarm(*words).stderr
+    assert ("job.py, line 1: the block is ignored" in said, "the nodes will lack billing" in said) == (
+        True,
+        True,
+    ), said
+
+
+def test_packages_are_chosen_for_the_whole_version_of_the_nodes(
+    world: World, tmp_path: Path, index: Path
+) -> None:
+    patch = world.ask("/v1/nodes")["items"][0]["profile"]["python_patch"]
+    for number in range(patch + 2):
+        wheel(
+            index,
+            "fresh",
+            str(number),
+            f"1.{number}",
+            more=f"Requires-Python: >=3.{sys.version_info.minor}.{number}\n",
+        )
+    write(tmp_path, {"job.py": "import fresh\nprint(fresh.WHO)", "requirements.lock": "fresh"})
+    words = (
+        "run",
+        "--attach",
+        "--python",
+        str(tmp_path / "job.py"),
+        "--requirements",
+        str(tmp_path / "requirements.lock"),
+    )
+    assert world.stratoswarm_ok(*words) == f"{patch}\n"
+    write(tmp_path, {"requirements.lock": "fresh\nsix @ file:///build/six_1620240208055/work\n"})
+    assert "requirements.lock, line 2: /build/six" in world.stratoswarm(*words).stderr
