@@ -1012,6 +1012,12 @@ class Code:
         "the volumes on {nodes} are restored, and what was deployed before runs with them",
         "mend that, and run the same command again with  --replace",
     )
+    RESTORE_UNCERTAIN: Final = _entry(
+        "SWL-556", UnreachableError, Exit.UNREACHABLE,
+        "{node} went away during {name}, while it put the volumes in place",
+        "each volume there is whole, but may be the restored or the earlier one",
+        "when {node} is back, run the same command again with  --replace",
+    )
     TRANSFER_FORGOTTEN: Final = _entry(
         "SWL-582", UnreachableError, Exit.UNREACHABLE,
         "the coordinator has restarted during {name}, which may or may not be complete",

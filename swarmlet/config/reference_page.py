@@ -142,6 +142,7 @@ an older agent restores it as a file of the volume |
 | a backup that is never deleted: `NAME.tar.keep`; where a volume's backup is: the optional `verified`; a volume that a restored node lacks: `expected` | 1 | 0.4.0; an older agent reads none of them |
 | a workload that was pruned or removed: the optional `dropped` | 1 | 0.4.0; an older coordinator ignores it |
 | what a node's owner shares and allows: `sharing.json`; the images that it has pulled: `fetched-images/` | 1 | 0.4.0; an older agent reads neither |
+| an unfinished copy of a volume in the engine: the empty file `volumes/transfers/NAME.spare` | 1 | 0.4.0; an older agent removes the file after a day, and keeps the copy |
 | a privileged workload: `container.host`; the optional `host_path` of a folder and `file_capabilities` | 1 | 0.4.0; all coordinators need it first, and an older agent gets no privileged workload |
 | a Service for one pod: the optional `replica`; `behind` and `private` of the proxy | 1 | 0.4.0; an older coordinator ignores them |
 

@@ -53,7 +53,7 @@ _OTHER_FILES: Final = (
     ),
     (
         rb"(?:\s|#.*+)*+(\$ )?(sudo )?(docker|podman) run ",
-        "a command of Docker: write  stratoswarm run  in its place",
+        "a command of Docker: paste it into the dashboard, or write  stratoswarm run  in its place",
     ),
     (rb"diff --git |--- a/", "a patch: deploy the file that it changes"),
     (

@@ -153,7 +153,7 @@ class Drivers:
 
             def copies() -> VolumeCopies:
                 drivers[Kind.CONTAINER]  # closes the engine in the end
-                return VolumeCopies(engine(), engine_volumes())
+                return VolumeCopies(engine(), engine_volumes(), settings.data_dir)
 
             return Transfers(settings, volumes, copies, replicas, lambda: sum(work.usage().values()))
 

@@ -35,6 +35,7 @@ from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_rep
 from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
+from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.persistence.committer import COLLECT_S, Committer
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.eviction import Room
@@ -128,7 +129,7 @@ class Supervisor:
         self._applied = 0
         self._damage: SwarmletError | None = None
         self._start_faults = StartFaults(str(lack_of() or ""))
-        self._containers_seen = False
+        self._containers_seen = self._has_swept = False
         self._lease = False
         self._snapshot_since_lapse = False
         self._applying = asyncio.Lock()
@@ -580,6 +581,13 @@ class Supervisor:
         for kind in self._kinds_seen():
             keep = lambda: [replica.assignment for replica in self._replicas.values()]  # noqa: E731
             self._spawn(self._drivers[kind].sweep(keep))
+        if not self._has_swept:
+            self._has_swept = True
+            self._spawn(self._remove_unfinished_copies())
+
+    async def _remove_unfinished_copies(self) -> None:
+        if await asyncio.to_thread(unfinished_copies.spare_volumes, self._settings.data_dir):
+            await self._drivers.transfers(self._runner).tidy()
 
     def _kinds_seen(self) -> list[Kind]:
         return [Kind.PROCESS, Kind.CONTAINER] if self._containers_seen else [Kind.PROCESS]

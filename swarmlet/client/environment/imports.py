@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import functools
 import importlib.util
 import os
 import sys
@@ -97,6 +98,10 @@ class _Search:
         if beside is not None and (beside / f"{top}.py").is_file():
             return [beside / f"{top}.py"]
         found = [] if self._only_beside else _on_path(top)
+        if (
+            not (found or self._only_beside) and top in sys.modules
+        ):  # another module has made it, as Cython's do
+            return None
         if is_standard:
             own = [path for path in found if path.suffix == ".py" or (path / "__init__.py").is_file()]
             return [path for path in own if not (path.is_relative_to(_STANDARD) or is_in_sites(path))] or None
@@ -160,21 +165,27 @@ def _spec_of(name: str) -> object:
 
 def _statements(file: Path, package: str, *, with_plugins: bool) -> Iterator[_Named]:
     try:
-        source = file.read_bytes()
-        with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(source)
+        named, texts = _parsed(file.read_bytes(), package)
     except (OSError, SyntaxError, ValueError, RecursionError):
         return
-    at_top, texts = {*map(id, tree.body)}, set[str]()
+    yield from named
+    yield from (_Named(name, is_sure=False) for name in plugins.modules_of(texts if with_plugins else ()))
+
+
+@functools.lru_cache(maxsize=512)
+def _parsed(source: bytes, package: str) -> tuple[list[_Named], set[str]]:
+    """Return the imports of a module, and its texts if it asks for entry points."""
+    with warnings.catch_warnings(action="ignore"):
+        tree = ast.parse(source)
+    at_top, named, texts = {*map(id, tree.body)}, list[_Named](), set[str]()
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
-            yield from (_Named(alias.name, id(node) in at_top) for alias in node.names)
+            named += (_Named(alias.name, id(node) in at_top) for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and (base := absolute(node.module or "", node.level, package)):
-            yield from (_Named(f"{base}.{alias.name}", id(node) in at_top) for alias in node.names)
+            named += (_Named(f"{base}.{alias.name}", id(node) in at_top) for alias in node.names)
         elif isinstance(node, ast.Constant) and isinstance(node.value, str):
             texts.add(node.value)
-    if with_plugins and any(name.encode() in source for name in ENTRY_POINTS):
-        yield from (_Named(name, is_sure=False) for name in plugins.modules_of(texts))
+    return named, texts if any(name.encode() in source for name in ENTRY_POINTS) else set()
 
 
 def _on_path(top: str) -> list[Path]:

@@ -1,15 +1,17 @@
-"""Reads from the code of functions what they import, and which globals an initializer assigns."""
+"""Reads from the code of functions what they import, which globals they look up, and which they assign."""
 
 from __future__ import annotations
 
 import dis
 import functools
+import re
 from collections.abc import Iterator
 from types import CodeType, FunctionType, MethodType
 from typing import Final, NamedTuple
 
 from swarmlet.client.environment import imports
 
+_IN_CLASS: Final = ("LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS")
 _JUMPS: Final = frozenset({*dis.hasjrel, *dis.hasjabs})
 
 
@@ -60,6 +62,32 @@ def _imports_of(code: CodeType, package: str) -> tuple[tuple[str, bool], ...]:
             elif step.opname == "IMPORT_FROM":
                 found.append((f"{module}.{step.argval}", is_optional))
     return tuple(found)
+
+
+class Lookups(NamedTuple):
+    """How code finds globals other than by plain names.
+
+    Attributes:
+        names: Those in the body of a class, and behind an ``@`` in a text, as for a query of pandas.
+        any_name: Whether it calls ``globals``, ``eval`` or ``exec``.
+        subclasses: Whether it asks a class for its subclasses.
+    """
+
+    names: frozenset[str]
+    any_name: bool
+    subclasses: bool
+
+
+@functools.lru_cache(maxsize=1024)
+def lookups_of(code: CodeType) -> Lookups:
+    """Return the lookups that cloudpickle does not see in the code of a function."""
+    codes = [*codes_in(code)]
+    names = {name for one in codes for kind in _IN_CLASS for name in _named(one, kind)}
+    if any({"query", "eval"}.intersection(one.co_names) for one in codes):
+        texts = (text for one in codes for text in one.co_consts if isinstance(text, str))
+        names.update(name for text in texts for name in re.findall(r"@(\w+)", text))
+    any_name = any({"eval", "exec", "globals"}.intersection(_named(one, "LOAD_GLOBAL")) for one in codes)
+    return Lookups(frozenset(names), any_name, any("__subclasses__" in one.co_names for one in codes))
 
 
 def plugin_groups(function: FunctionType) -> Iterator[str]:

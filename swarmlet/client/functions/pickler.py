@@ -11,7 +11,7 @@ import marshal
 import operator
 import sys
 import typing
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Final, NamedTuple
@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary
 import cloudpickle
 
 from swarmlet.client.environment import plugins
-from swarmlet.client.functions import bytecode
+from swarmlet.client.functions import bytecode, classes, registries
 from swarmlet.client.functions.pieces import Writer
 from swarmlet.client.functions.worker import definitions, wire
 from swarmlet.client.functions.worker.definitions import MAIN
@@ -45,12 +45,14 @@ class Notes:
         has_versions: Whether workers take what the program changes during the session, as for an executor.
         assigned: The globals that the initializer assigns.
         modules: Gets the modules that the pickles refer to, or that their code imports.
+        registered: What the script has registered in its modules, for each set of needed modules.
         originals: Gets the functions, classes and namespaces that travel, by their tokens.
     """
 
     has_versions: bool = False
     assigned: bytecode.Assigned = bytecode.Assigned()  # noqa: RUF009 - it cannot change
     modules: set[str] = field(default_factory=set)
+    registered: dict[frozenset[str], list[registries.Registered]] = field(default_factory=dict)
     originals: dict[Hashable, object] = field(default_factory=dict)
 
 
@@ -84,6 +86,8 @@ class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return type(value), (value.__name__,)
         if type(value) is _ALIAS and _is_local(value):
             return _reduced_alias(value)
+        if _is_marker(value) and (place := _place_of(value)):
+            return getattr, place
         return super().reducer_override(value)
 
 
@@ -113,13 +117,19 @@ class Pickler(_Values):
         if isinstance(value, ModuleType):
             self._need(value.__name__)
         elif isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
-            return self._definition(value, reduced)
+            return self._definition(
+                value, classes.completed(value, reduced) if isinstance(value, type) else reduced
+            )
         elif isinstance(value, type | FunctionType | BuiltinFunctionType):
             self._need(value.__module__ if is_importable(value) else "")
         else:  # a ufunc or a decorated function is pickled as a name, which no class of the pickle tells
             for named in (value, type(value)):
                 self._need(named.__module__ if callable(named) and is_importable(named) else "")
         return reduced
+
+    def dump_function(self, function: object, registered: Iterable[registries.Registered]) -> None:
+        """Pickle a function, after what the script has registered in its modules."""
+        self.dump(_Call(definitions.registered, ([*map(tuple, registered)], function)))
 
     def _need(self, module: str) -> None:
         if module not in {"", __name__, definitions.__name__} and module.partition(".")[0] != "cloudpickle":
@@ -150,13 +160,27 @@ class Pickler(_Values):
         self._notes.modules.update(plugins.modules_of(bytecode.plugin_groups(function)))
         token = MAIN if own is _attribute(MAIN, "__dict__") else id(own)
         self._notes.originals[token] = own
+        self._need((own.get("__package__") or "") if token == MAIN else "")  # it runs by  python -m
         return _Call(definitions.namespace, (token, attributes))
 
     def _variables(self, function: FunctionType, used: dict[str, object]) -> dict[str, tuple[bytes, object]]:
         """Return the version and the value of each global of a function that a worker needs."""
-        assigned = self._notes.assigned
-        if function.__globals__ is _attribute(MAIN, "__dict__"):  # a worker has its own
-            used.pop("__file__", None)
+        assigned, own, lookups = (
+            self._notes.assigned,
+            function.__globals__,
+            bytecode.lookups_of(function.__code__),
+        )
+        used |= {
+            name: own[name] for name in sorted(lookups.names) if name in own and not name.startswith("__")
+        }
+        if own is _attribute(MAIN, "__dict__"):
+            used.pop("__file__", None)  # a worker has its own
+            wanted = {*map(id, registries.subclasses() if lookups.subclasses else ())}
+            for name, value in [*own.items()] if lookups.any_name or wanted else ():
+                if (id(value) in wanted or (lookups.any_name and _is_users(name, value))) and can_send(
+                    value, _SMALL_BYTES
+                ):
+                    used.setdefault(name, value)
         for name in used.keys() & assigned.maybe if id(function.__globals__) == assigned.namespace else ():
             if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
                 used[name] = None
@@ -193,6 +217,37 @@ def marshalled(code: CodeType) -> bytes:
         return marshal.dumps(code, 2)  # later formats depend on reference counts
     except ValueError:  # from Python 3.14 on, slices are constants
         return marshal.dumps(marshal.loads(marshal.dumps(code)))  # noqa: S302 - its own bytes
+
+
+def _is_users(name: str, value: object) -> bool:
+    """Return whether a global is a definition or data of the script, and no import or part of a notebook."""
+    is_imported = isinstance(value, ModuleType) or (callable(value) and not registries.is_of_script(value))
+    return not (name.startswith("_") or name in {"In", "Out"} or is_imported)
+
+
+def _is_marker(value: object) -> bool:
+    """Return whether an object has nothing but its identity, as ``dataclasses.MISSING``."""
+    kind = type(value)
+    is_plain = (
+        kind.__eq__ is object.__eq__
+        and kind.__hash__ is object.__hash__
+        and kind.__new__ is object.__new__
+        and kind.__reduce__ is object.__reduce__
+    )
+    return is_plain and kind.__reduce_ex__ is object.__reduce_ex__ and object.__getstate__(value) is None
+
+
+@functools.lru_cache(maxsize=256)
+def _place_of(marker: object) -> tuple[ModuleType, str] | None:
+    """Return the module and the name under which a node has such an object too."""
+    own = type(marker).__module__
+    for name in [*sys.modules] if own == "builtins" else [own]:
+        module = sys.modules.get(name)
+        if name not in {MAIN, "__mp_main__"} and type(module) is ModuleType and module.__spec__ is not None:
+            for key, value in [*vars(module).items()]:
+                if value is marker and key != "_":
+                    return module, key
+    return None
 
 
 def _is_local(value: Any) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, Final
 
+from swarmlet.client.functions import registries
 from swarmlet.client.functions.bytecode import unwrapped
 from swarmlet.client.functions.pickler import Notes, Pickler, can_send
 from swarmlet.client.functions.pieces import Pickled, Writer
@@ -50,6 +51,10 @@ def function_of(
     own = Notes() if notes is None else replace(notes, modules=set(), originals={})
     try:
         Pickler(file, own).dump(function)
+        if (needed := frozenset(own.modules)) not in own.registered:
+            own.registered[needed] = [one for one in registries.in_own_modules(needed) if can_send(one.added)]
+        if own.registered[needed]:
+            Pickler(file := Writer(), own).dump_function(function, own.registered[needed])
     except Exception as failure:
         used = (item for item in _variables(function).items() if item[0] not in own.assigned.maybe)
         culprit = next((one for one, value in used if not can_send(value)), "")

@@ -156,11 +156,18 @@ class Project:
         """Return the deploy file that the project stands for.
 
         Where one service is privileged, the others need no further permission for the host's network or its
-        devices: the app has root there anyway. Those that lack such a permission become privileged too.
+        devices: the app has root there anyway. Those that lack such a permission become privileged too, and
+        stay so.
         """
         converted = self._converted()
         lacking = refusals.services_with(self.root, [*self.asks, *self.unlent], self.options.without)
-        return self._converted(lacking) if lacking and converted.is_privileged else converted
+        if lacking and not converted.is_privileged and host_access.KEYS.isdisjoint(self.options.without):
+            deployed = self._places.deployed(text_of(parts_of(converted.root).get("app")))
+            privileged = {spec.own_name for spec in deployed if privileges_of(spec)}
+            lacking = frozenset(name for name in lacking if to_node_name(name) in privileged)
+        elif not converted.is_privileged:
+            lacking = frozenset()
+        return self._converted(lacking) if lacking else converted
 
     def _converted(self, privileged_too: Collection[str] = ()) -> to_deploy_file.Converted:
         lost, faults = list[Fault](), [*self._faults]

@@ -161,7 +161,9 @@ class Service(Placement):
 
     def _with_host_access(self, keys: dict[str, Value]) -> dict[str, Value]:
         """Take what a privileged service asks of its host; return the other keys."""
-        if self._is_privileged and (asked := asked_of_host(keys, always=self._is_privileged_too)):
+        if (self._is_privileged or self._is_privileged_too) and (
+            asked := asked_of_host(keys, always=self._is_privileged_too)
+        ):
             self._part("container", self._where, host=self._where._replace(content=asked.host))
             self._lost += asked.lost
             self.socket = asked.socket

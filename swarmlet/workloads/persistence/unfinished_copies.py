@@ -7,10 +7,13 @@ import os
 import threading
 import time
 from pathlib import Path
+from typing import Final
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
 from swarmlet.workloads.persistence.eviction import KEPT_S
+
+_SPARE: Final = ".spare"
 
 
 def _directory(data_dir: str) -> Path:
@@ -51,9 +54,25 @@ def _remove(used: Path) -> None:
         _native.remove_tree(str(used))
 
 
+def note_spare(data_dir: str, volume: str) -> None:
+    """Record that a volume of the engine is an unfinished copy, or was replaced, in case of a crash."""
+    (make(data_dir) / f"{volume}{_SPARE}").touch()
+
+
+def forget_spare(data_dir: str, volume: str) -> None:
+    """Record that such a volume is in use now, or gone."""
+    (_directory(data_dir) / f"{volume}{_SPARE}").unlink(missing_ok=True)
+
+
+def spare_volumes(data_dir: str) -> list[str]:
+    """Return the volumes of :func:`note_spare`."""
+    return [note.stem for note in _directory(data_dir).glob(f"*{_SPARE}")]
+
+
 def sweep(data_dir: str) -> None:
     """Remove the transfers that nobody has continued for a day."""
     with contextlib.suppress(OSError):
         for transfer in _directory(data_dir).iterdir():
-            if transfer.suffix == ".used" or transfer.stat().st_mtime < time.time() - KEPT_S:
+            is_old = transfer.suffix != _SPARE and transfer.stat().st_mtime < time.time() - KEPT_S
+            if transfer.suffix == ".used" or is_old:
                 _native.remove_tree(str(transfer))

@@ -76,6 +76,17 @@ class Transfers:
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
         self._ahead = AheadByName()
+        self._tidying: asyncio.Future[None] | None = None
+
+    async def tidy(self) -> None:
+        """Remove the copies that an earlier agent did not finish. That is done once, before any new copy."""
+
+        async def work() -> None:
+            spare = await asyncio.to_thread(unfinished_copies.spare_volumes, self._settings.data_dir)
+            await self._installer.remove_left(spare)
+
+        self._tidying = self._tidying or asyncio.ensure_future(work())
+        await asyncio.wait([self._tidying])
 
     @contextlib.asynccontextmanager
     async def serve(self, target: TransferTarget) -> AsyncIterator[StreamDescriptors]:
@@ -126,6 +137,7 @@ class Transfers:
 
     async def _staging_path(self, name: str) -> str:
         _check_name(name)
+        await self.tidy()
         return str(await asyncio.to_thread(unfinished_copies.make, self._settings.data_dir) / name)
 
     async def _backup_folder(self, target: ReceiveTarget | ArchiveTarget) -> str:

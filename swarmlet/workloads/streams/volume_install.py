@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarmlet import _native
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import InstallTarget, Owner
 from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
@@ -123,10 +123,17 @@ class Installer:
     async def _exchange(
         self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], target: InstallTarget
     ) -> None:
-        earlier = [stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine]
+        earlier = {
+            key: stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine
+        }
         for key, copy in copies.items():
             note = restored_note(bytes(notes[key]), await asyncio.to_thread(self._volumes.deployed, key))
             await asyncio.to_thread(self._volumes.replace, key, copy, target.used_ms, note)
+            with contextlib.suppress(OSError, SwarmletError):  # the exchange must go on
+                if copy.engine:
+                    await self._copies().keep(copy.engine)
+                if key in earlier:
+                    await self._copies().note_spare(earlier[key])
         for copy in copies.values():  # the application waits to start
             with contextlib.suppress(FileNotFoundError):
                 await asyncio.to_thread(unfinished_copies.remove_later, str(copy.directory))
@@ -134,8 +141,15 @@ class Installer:
             # A later time stays: a backup that came due by going back would push an old one out.
             if volume.key in copies and volume.backed_up_ms < target.backed_up_ms:
                 await asyncio.to_thread(self._volumes.mark, volume.key, target.backed_up_ms, Verified())
-        for name in earlier:
+        for name in earlier.values():
             await self._copies().remove(name)
+
+    async def remove_left(self, spare: Iterable[str]) -> None:
+        """Remove the volumes of the engine that an earlier agent has noted as spare, except those in use."""
+        stored = (self._volumes.stored(volume.key) for volume in self._volumes.kept())
+        used = {one.engine for one in stored if one}
+        for name in sorted(spare):  # the first one names the copier of all
+            await (self._copies().keep(name) if name in used else self._copies().remove_left(name))
 
     def _refuse_used(self, keys: list[Key]) -> None:
         for key in keys:

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import uuid
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import docker
@@ -93,7 +94,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     )
     *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
     home.stratoswarm_ok(*backup, str(tmp_path / file))
-    subprocess.run(printed(kept.stderr, "sudo tar")[1:], cwd=tmp_path, check=True)
+    subprocess.run(printed(kept.stderr, "tar -x"), cwd=tmp_path, check=True)
     assert (tmp_path / "srv/tv/config").stat().st_uid == 1000
     switched = home.stratoswarm("deploy", tv, "--use-shared")
     assert (switched.returncode, "stays in the volume" in switched.stderr) == (0, True), switched.stderr
@@ -116,6 +117,54 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     why = f"and not {tmp_path}/srv/tv/config"
     eventually(lambda: why in home.stratoswarm("why", "tv").stdout, "tv waiting for its own folder")
     assert (tmp_path / "srv/music/config/log").read_text() == "music\n"
+
+
+def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_path: Path) -> None:
+    def app(*names: str) -> str:
+        usual = f'image: "{image}", command: [sh, -c, "{STAY}"]'
+        return project(
+            home, "m", "".join(f"  {one}: {{{usual}, volumes: ['{paths[one]}:/config']}}\n" for one in names)
+        )
+
+    paths = {"a": tmp_path / "srv/a/config", "b": tmp_path / "srv/a-config", "c": tmp_path / "srv-a/config"}
+    home.stratoswarm_ok("deploy", app("a", "b"))
+    assert home.stratoswarm_ok("deploy", app("b", "a"), "--dry-run").count("unchanged") == 2
+    assert "unchanged" in home.stratoswarm_ok("deploy", app("b"), "--dry-run")
+    assert on_node(home, "share", *map(str, paths.values())).returncode == 0
+    said = home.stratoswarm("deploy", app("c", "b", "a"), "--dry-run")
+    copied = dict(re.findall(r"-C (\S+) \S+ m/volumes/(\w)/", said.stderr))
+    assert (copied, said.stdout.count("unchanged")) == ({str(paths[one]): one for one in "ab"}, 2), (
+        said.stderr
+    )
+
+
+def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(
+    home: Home, image: str, engine: docker.APIClient, tmp_path: Path
+) -> None:
+    def volumes() -> set[str]:
+        return {
+            one["Name"]
+            for one in engine.volumes(filters={"label": "stratoswarm.volume=db.0.data"})["Volumes"] or ()
+        }
+
+    script = (
+        "[ -e /data/0 ] || for n in 0 1 2 3 4 5 6 7 8 9; do head -c 9000000 /dev/urandom > /data/$$n; done"
+    )
+    script += f"; echo full; {STAY}"
+    service = f'  db: {{image: "{image}", volumes: ["data:/data"], command: [sh, -c, "{script}"]}}'
+    assert on_node(home, "share", f"shelf={tmp_path}/shelf").returncode == 0
+    home.stratoswarm_ok("deploy", project(home, "shop", service + "\nvolumes: {data: }"))
+    says(home, "db", "full")
+    home.stratoswarm_ok("volume", "backup", "shop", "--folder", "shelf")
+    restore, before = ("volume", "restore", "shop", "--folder", "shelf", "--replace"), volumes()
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(home.stratoswarm, *restore)
+        eventually(lambda: volumes() - before, "the copy")
+        home.cut_power()
+        home.up()
+    eventually(lambda: len(volumes()) == 1, "one volume")
+    home.stratoswarm_ok(*restore)
+    assert (len(volumes()), [*home.cluster_dir.glob("node/volumes/transfers/*.spare")]) == (1, [])
 
 
 LOOK = """grep -E 'CapEff|CapBnd|NoNewPrivs|Seccomp:' /proc/self/status; id -G; ls /dev | grep -v '^[.]'
@@ -163,6 +212,9 @@ def test_a_privileged_app_needs_the_owner_and_the_flag_and_gets_what_compose_giv
     file = Path(folder, "compose.yaml")
     file.write_text(file.read_text().replace("[SYS_ADMIN]", "[SYS_ADMIN, SYS_PTRACE]"))
     assert re.search("SWL-553.*cap_add: SYS_PTRACE", home.stratoswarm("deploy", folder).stderr)
+
+    project(home, name, f"  radio: {{{usual}, {asks['radio']}}}\n")
+    assert "unchanged" in home.stratoswarm_ok("deploy", folder, "--dry-run"), "also without the others"
 
     assert on_node(home, "privileged", "off").returncode == 0
     running = {"label": f"{identity.LABEL_APP}={name}"}

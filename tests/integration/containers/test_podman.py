@@ -69,7 +69,9 @@ def test_a_volume_that_is_written_keeps_the_owner_and_mode_of_its_top(tmp_path: 
 
     async def run() -> Path:
         async with connected(podman) as engine:
-            copies = VolumeCopies(engine, EngineVolumes(engine, NODE, Contents(tmp_path, lambda: None)))
+            copies = VolumeCopies(
+                engine, EngineVolumes(engine, NODE, Contents(tmp_path, lambda: None)), str(tmp_path)
+            )
             items = (Item(tree[0]), Item(tree[1], lambda: iter([b"data"])))
             ((name, losses),) = (await copies.write({("w", 0, "data"): Incoming("", lambda: items)})).values()
             assert not losses

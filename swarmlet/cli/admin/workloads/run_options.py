@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import shlex
 from typing import Any, Final
 
 from swarmlet.cli import foreign_commands
@@ -466,7 +467,13 @@ def _volume(text: str) -> Volume:
     try:
         return volume_of(text)
     except ValueError as fault:
+        source, _, target = text.partition(":")
         hint = (
             "--file PATH  brings files of here" if text.startswith(("/", ".", "~")) else "--volume data:/data"
         )
+        if source.startswith("/") and target:
+            hint = (
+                f"for a folder of the node, run  swarmlet share {shlex.quote(source)}  there, which prints"
+                f" its name, and write  --folder {shlex.quote(f'NAME:{target}')}  Or:  {hint}"
+            )
         raise usage_error(f"--volume {fault}", hint) from None

@@ -7,8 +7,12 @@ own. A token names an object of the client, and results refer to that object by 
 
 from __future__ import annotations
 
+import contextlib
+import enum
+import functools
 import sys
-from collections.abc import Callable, Hashable, Mapping
+import typing
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 MAIN: Final = "__main__"
@@ -42,6 +46,68 @@ def define(token: Hashable, name: str, make: Callable[..., Any], arguments: tupl
         if name and main is not None and _versions.get((id(main), name)) != _FIXED:
             main[name] = made
     return _copies[token]
+
+
+def skeleton(make: Callable[..., type], arguments: tuple[Any, ...], bases: tuple[Any, ...]) -> type:
+    """Create an empty class without the script's hooks: what they have done in the client comes along."""
+    parents = {kind for base in bases for kind in getattr(typing.get_origin(base) or base, "__mro__", ())}
+    metaclasses = {
+        kind for one in (arguments[0], *map(type, parents)) for kind in getattr(one, "__mro__", ())
+    }
+    hooks = [(kind, "__init_subclass__") for kind in parents]
+    hooks += [(kind, name) for kind in metaclasses for name in ("__prepare__", "__new__", "__init__")]
+    hooks += [
+        (kind, name)
+        for kind in parents
+        if issubclass(kind, enum.Enum)
+        for name in ("__new_member__", "__init__")
+    ]
+    try:
+        with _without([hook for hook in hooks if id(hook[0]) in tokens]):
+            return make(*arguments)
+    except TypeError:  # a hook of a module needs the keywords of the class statement
+        own = (hook for hook in hooks if hook[0].__module__.partition(".")[0] not in sys.stdlib_module_names)
+        with _without(
+            [(kind, name) for kind, name in own if name == "__init_subclass__" or id(kind) in tokens]
+        ):
+            return make(*arguments)
+
+
+@contextlib.contextmanager
+def _without(hooks: Iterable[tuple[type, str]]) -> Iterator[None]:
+    removed = {(kind, name): vars(kind)[name] for kind, name in hooks if name in vars(kind)}
+    for kind, name in removed:
+        type.__delattr__(kind, name)
+    try:
+        yield
+    finally:
+        for (kind, name), hook in removed.items():
+            type.__setattr__(kind, name, hook)
+
+
+def set_enum(kind: Any, content: tuple[Any, Any, Mapping[str, Mapping[str, Any]]]) -> None:
+    """Give an enumeration its state, and its members their own attributes."""
+    set_state, state, members = content
+    set_state(kind, state)
+    for name, attributes in members.items():
+        vars(kind[name]).update(attributes)
+
+
+def registered(entries: Iterable[tuple[Any, tuple[str, ...], Any]], function: Any) -> Any:
+    """Add what the script has registered in its modules, and return the function.
+
+    Each entry has a module, the attributes that lead to a registry in it, and what is added to that.
+    """
+    for module, path, added in entries:
+        registry = functools.reduce(lambda holder, name: getattr(holder, name, None), path, module)
+        if isinstance(registry, dict | set):
+            registry.update(added)
+        elif isinstance(registry, list):
+            registry += [one for one in added if not any(one is there for there in registry)]
+        elif hasattr(registry, "dispatch"):
+            for kind, variant in added.items():
+                registry.register(kind, variant)
+    return function
 
 
 def fill(copy: Any, content: tuple[Any, Any, bytes, Mapping[str, tuple[bytes, Any]]]) -> None:

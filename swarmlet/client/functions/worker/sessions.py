@@ -125,8 +125,13 @@ def _file_of(module: object) -> str:
 
 
 def _has_one_thread() -> bool:
+    """Return whether this process has no other thread than that of Arrow's allocator, which may fork."""
     with contextlib.suppress(OSError):
-        return len(os.listdir("/proc/self/task")) == 1  # noqa: PTH208 - as above
+        names = []
+        for thread in os.listdir("/proc/self/task"):  # noqa: PTH208 - as above
+            with open(f"/proc/self/task/{thread}/comm", "rb") as file:  # noqa: PTH123 - as above
+                names.append(file.read())
+        return len(names) - names.count(b"jemalloc_bg_thd\n") == 1
     return False
 
 

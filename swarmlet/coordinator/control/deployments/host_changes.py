@@ -47,7 +47,7 @@ def host_warnings(cluster: ClusterState, app: str, diffs: Sequence[Difference]) 
             if folder := folders.get(from_root(volume.path)):
                 yield (
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
-                    f" What it wrote there before stays in the volume {volume.name}, and was not copied"
+                    f" What it wrote there stays in the volume {volume.name}: deploying copies nothing"
                 )
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole

@@ -23,6 +23,7 @@ from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.transfers import backups, pins, restore_plans
 from swarmlet.coordinator.transfers.application_lookup import application_of
 from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import InstallTarget, Owner
 from swarmlet.model.backup_layout import VOLUMES
@@ -171,7 +172,7 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                     steps.clock.wall_ms(),
                     backed_up_ms=request.made_ms or 0,
                 )
-                losses = await steps.change_volumes(node_uid, install)
+                losses = await _installed(steps, node_uid, install, job)
                 restored.append(cluster.called(node_uid))
                 job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
                 job.warn(*filter(None, [backups.why_inexact(cluster, cluster.nodes[node_uid])]))
@@ -200,6 +201,18 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
     changes = (replace(change, version=versions.get(change.workload_id, 0)) for change in items)
     job.view = replace(job.view, changes=tuple(changes))
     job.report("the volumes are in place")
+
+
+async def _installed(steps: Steps, node_uid: str, install: InstallTarget, job: Job) -> tuple[str, ...]:
+    """Let a node exchange its volumes; return what it did not keep."""
+    try:
+        return await steps.change_volumes(node_uid, install)
+    except SwarmletError as failure:
+        if failure.code != Code.NODE_UNREACHABLE:
+            raise
+        raise error(
+            Code.RESTORE_UNCERTAIN, name=job.view.name, node=steps.cluster.called(node_uid)
+        ) from failure
 
 
 async def _fetch_images(

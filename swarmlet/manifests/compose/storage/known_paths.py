@@ -8,6 +8,7 @@ from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import LocalPaths
 from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.states import FINISHED
 from swarmlet.model.volume_paths import name_of
@@ -55,15 +56,16 @@ class KnownPaths:
         )
         return any(one.file for one in itertools.islice(own, 1)) and self.has_volume(app, volume)
 
-    def lent(self, app: str, path: str) -> LentPath | None:
+    def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         """Return the shared folder that an application gets for a path from the root, if there is one."""
-        return None if self.kept_volume(app, path) else self._shared(path)
+        return None if self.kept_volume(app, path, name) else self._shared(path)
 
-    def kept_volume(self, app: str, path: str) -> str:
+    def kept_volume(self, app: str, path: str, name: str = "") -> str:
         """Return the volume that an application keeps for a folder that was shared later; else nothing."""
         if self._uses_shared or not self._shared(path):
             return ""
         names = {name_of(source) for source in (path, *self.spellings(path))}
+        names = {name} if name and name not in names else names  # another path has its usual name
         return next(
             (
                 f"{spec.own_name}/0/{volume.name}"
@@ -75,6 +77,11 @@ class KnownPaths:
             ),
             "",
         )
+
+    def volumes_at(self, app: str, service: str) -> dict[str, str]:
+        """Return the names of the volumes that a service was last deployed with, by their paths in it."""
+        own = (spec for spec in self.deployed(app) if spec.own_name == (to_node_name(service) or service))
+        return {from_root(volume.path): volume.name for spec in own for volume in spec.volumes}
 
     def was_shared(self, app: str, path: str, target: str) -> bool:
         """Return whether an application was last deployed with a shared folder for a path."""

@@ -28,15 +28,20 @@ class Paths(LocalPaths, Protocol):
     #: Whether the paths of the project are mounted where they are.
     in_place: bool
 
-    def lent(self, app: str, path: str) -> LentPath | None:
+    def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         """Return the shared folder that an application gets for a path from the root, if there is one."""
         ...
 
-    def kept_volume(self, app: str, path: str) -> str:
+    def kept_volume(self, app: str, path: str, name: str = "") -> str:
         """Return the volume that an application keeps for a folder that was shared later; else nothing.
 
-        The volume is named as in a backup: ``SERVICE/0/NAME``.
+        The volume is named as in a backup: ``SERVICE/0/NAME``. ``name`` is the one that the path has among
+        those of the file.
         """
+        ...
+
+    def volumes_at(self, app: str, service: str) -> dict[str, str]:
+        """Return the names of the volumes that a service was last deployed with, by their paths in it."""
         ...
 
     def was_shared(self, app: str, path: str, target: str) -> bool:
@@ -88,11 +93,14 @@ class NoPaths:
     def whole(self, path: str) -> str:
         return path
 
-    def lent(self, app: str, path: str) -> LentPath | None:  # noqa: ARG002 - as above
+    def lent(self, app: str, path: str, name: str = "") -> LentPath | None:  # noqa: ARG002 - as above
         return None
 
-    def kept_volume(self, app: str, path: str) -> str:  # noqa: ARG002 - as above
+    def kept_volume(self, app: str, path: str, name: str = "") -> str:  # noqa: ARG002 - as above
         return ""
+
+    def volumes_at(self, app: str, service: str) -> dict[str, str]:  # noqa: ARG002 - as above
+        return {}
 
     def was_shared(self, app: str, path: str, target: str) -> bool:  # noqa: ARG002 - as above
         return False

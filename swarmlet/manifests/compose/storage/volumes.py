@@ -51,9 +51,9 @@ _SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use
 _SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet share PATH  on its node"
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
-    "keeps its volume with the data in it, although {paths} is shared now. To switch to the folder, run "
-    " stratoswarm deploy --use-shared.  To bring the data along, first run  {stop}  and  {backup}  and on the"
-    " node  {unpack}"
+    "keeps its volume with the data in it, although {paths} is shared now. To bring the data along, run "
+    " {stop}  and  {backup}  and on the node, as root,  {unpack}  Then, or to leave the data behind,"
+    " switch by  stratoswarm deploy --use-shared"
 )
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
@@ -98,7 +98,7 @@ def placed(
     }
     lost, faults = list[Fault](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
-    lost += _kept_volumes(mounts, paths, app)
+    lost += _kept_volumes(mounts, _names(mounts, volumes, paths, app), paths, app)
     as_written = {mount.source for own in mounts.values() for mount in own}
     mounts = in_one_spelling(mounts, volumes, paths, app, host_paths.is_of_system)
     as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
@@ -114,11 +114,17 @@ def placed(
     return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare)
 
 
-def _kept_volumes(mounts: Mapping[str, Sequence[Mount]], paths: Paths, app: str) -> Iterator[Fault]:
+def _kept_volumes(
+    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str
+) -> Iterator[Fault]:
     """Yield a notice about the volumes that stay in the place of folders that were shared later."""
     absolute = (one for own in mounts.values() for one in own if one.is_path and not one.is_beside)
     first = {paths.whole(one.source): one for one in reversed([*absolute])}
-    kept = {path: volume for path in sorted(first) if (volume := paths.kept_volume(app, path))}
+    kept = {
+        path: volume
+        for path in sorted(first)
+        if (volume := paths.kept_volume(app, path, names[first[path].source]))
+    }
     if kept:
         unpack = (_unpack_command(f"{app}.tar", f"{app}/volumes/{kept[path]}", path) for path in kept)
         notice = _KEEPS_VOLUME.format(
@@ -133,7 +139,7 @@ def _kept_volumes(mounts: Mapping[str, Sequence[Mount]], paths: Paths, app: str)
 def _unpack_command(file: str, tree: str, folder: str) -> str:
     """Return the command that copies a volume from a backup; the folder gets the owner of the volume too."""
     rename = f"--transform=s,^{tree},.,S"
-    return shlex.join(["sudo", "tar", "-xpf", file, "--numeric-owner", "-C", folder, rename, tree])
+    return shlex.join(["tar", "-xpf", file, "--numeric-owner", "-C", folder, rename, tree])
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
@@ -190,7 +196,7 @@ class _Placing:
         self._mounts = mounts
         self._paths = paths
         every = [mount for of_workload in mounts.values() for mount in of_workload]
-        self._names = _names(every, volumes)
+        self._names = _names(mounts, volumes, paths, app)
         self._written = {mount.source for mount in every if not mount.read_only}
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
         self._missing, self._unlent = list[_Told](), list[_Told]()
@@ -274,7 +280,7 @@ class _Placing:
         """Return the folder of a device that a service means."""
         if not mount.is_path or mount.is_beside:
             return None
-        return self._paths.lent(self._app, self._paths.whole(mount.source))
+        return self._paths.lent(self._app, self._paths.whole(mount.source), self._names[mount.source])
 
     def _folder(self, mount: Mount, lent: LentPath) -> Value:
         if lent.read_only and not mount.read_only:
@@ -375,7 +381,7 @@ class _Placing:
         if not is_written and (closed := why_closed(path)):
             why = host_paths.ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
             self._refuse(mount, why, is_of_device=True)
-        elif self._paths.kept_volume(self._app, path):
+        elif self._paths.kept_volume(self._app, path, self._names[mount.source]):
             return "volume"
         elif _FILE_NAME.search(path):
             self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
@@ -507,12 +513,23 @@ def _struct(where: Value, value: Struct) -> Value:
     return _map(where, **{key: str(part) for key, part in asdict(value).items()})
 
 
-def _names(mounts: Sequence[Mount], volumes: Mapping[str, Value]) -> dict[str, str]:
-    """Return the volume name of each source; two sources never have the same one."""
+def _names(
+    mounts: Mapping[str, Sequence[Mount]], volumes: Mapping[str, Value], paths: Paths, app: str
+) -> dict[str, str]:
+    """Return the volume name of each source; two sources never have the same one.
+
+    Where paths would have the same name, each keeps the one that its service has at that place now.
+    """
     names = {source: name_of(source) for source in volumes}
-    for mount in mounts:
-        if not mount.source or mount.source in names:
-            continue
-        name = name_of(mount.source) or name_of(mount.target)
-        names[mount.source] = free_name(name, mount.source, names.values())
+    for service, own in mounts.items():
+        of_paths = [mount for mount in own if mount.is_path]
+        present = paths.volumes_at(app, service) if of_paths else {}
+        for mount in of_paths:
+            plain, now = name_of(mount.source) or name_of(mount.target), present.get(from_root(mount.target))
+            if now in {plain, free_name(plain, mount.source, [plain])} and now not in names.values():
+                names.setdefault(mount.source, now)
+    for mount in (mount for own in mounts.values() for mount in own):
+        if mount.source and mount.source not in names:
+            name = name_of(mount.source) or name_of(mount.target)
+            names[mount.source] = free_name(name, mount.source, names.values())
     return names

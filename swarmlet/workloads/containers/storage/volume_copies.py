@@ -19,6 +19,7 @@ from swarmlet.transfer.tree_reader import Item, directory_items
 from swarmlet.transfer.tree_writer import OwnerError
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
+from swarmlet.workloads.persistence import unfinished_copies
 
 
 class Pass(Protocol):
@@ -46,7 +47,8 @@ class Copied(NamedTuple):
 class VolumeCopies:
     """Copies volumes out of one engine and into it."""
 
-    def __init__(self, engine: Engine, volumes: EngineVolumes) -> None:
+    def __init__(self, engine: Engine, volumes: EngineVolumes, data_dir: str) -> None:
+        self._data_dir = data_dir
         self._engine = engine
         self._volumes = volumes
 
@@ -84,6 +86,7 @@ class VolumeCopies:
         async with contextlib.AsyncExitStack() as unfinished:
             for key, name in names.items():
                 await asyncio.to_thread(remove_copier, self._engine.path, _copier_name(name))
+                await self.note_spare(name)
                 await self._volumes.renew(key, name)
                 unfinished.push_async_callback(self.remove, name)
             mounts = {name: Mount("volume", name) for name in names.values()}
@@ -100,10 +103,26 @@ class VolumeCopies:
     def _other_name(self, key: Key, current: str) -> str:
         return next(name for side in "ab" if (name := f"{self._volumes.name_of(key)}-{side}") != current)
 
+    async def note_spare(self, name: str) -> None:
+        """Record a volume that is to be removed if this agent ends before it is used or gone."""
+        await asyncio.to_thread(unfinished_copies.note_spare, self._data_dir, name)
+
+    async def keep(self, name: str) -> None:
+        """Record that a volume is not spare."""
+        await asyncio.to_thread(unfinished_copies.forget_spare, self._data_dir, name)
+
     async def remove(self, name: str) -> None:
-        """Remove a volume that nothing needs, if the engine can; the next copy takes its place otherwise."""
+        """Remove a spare volume, if the engine can; else the next start of the agent tries again."""
         with contextlib.suppress(SwarmletError):
             await self._volumes.remove(name)
+            await self.keep(name)
+
+    async def remove_left(self, name: str) -> None:
+        """Remove a spare volume that an earlier agent has left, with its copier."""
+        with contextlib.suppress(SwarmletError, OSError):
+            await self._engine.connect()
+            await asyncio.to_thread(remove_copier, self._engine.path, _copier_name(name))
+            await self.remove(name)
 
     def _copier(
         self, mounts: Mapping[str, Mount], *, writes: bool

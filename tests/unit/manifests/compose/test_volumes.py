@@ -44,7 +44,7 @@ class Machine(NoPaths):
     def whole(self, path: str) -> str:
         return path.replace("~", "/home/ana")
 
-    def lent(self, app: str, path: str) -> LentPath | None:
+    def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         return LENT.get(path)
 
 
