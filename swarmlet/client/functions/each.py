@@ -33,7 +33,8 @@ def each(
     Raises:
         SwarmletError: The function cannot be sent, or no node fits.
     """
-    began, function = time.monotonic(), function_of(work)
+    began, session = time.monotonic(), Session(options)
+    function = function_of(work, session.notes)
     environment = environment_of(function.modules, options.requirements, pools.reporter)
     prepared = worker_request(pools.api, options, environment, Mode.DAEMON, pools.reporter)
     names = {name for group in prepared.nodes for name in group.nodes}
@@ -47,7 +48,6 @@ def each(
         queue.SimpleQueue[tuple[str, Outcome]](),
         arguments_of(function.name, (), {}, Notes()),
     )
-    session = Session(options)
     session.notes.originals.update(function.originals)
     calls = [
         Call(

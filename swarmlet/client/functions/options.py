@@ -9,6 +9,7 @@ from swarmlet.client.arguments import AnyPath, as_lines
 from swarmlet.client.functions.bytecode import Assigned, assigned_by
 from swarmlet.client.functions.pickler import Notes
 from swarmlet.client.functions.pickling import Function, function_of
+from swarmlet.client.functions.places import Places, places_of
 from swarmlet.client.keywords import WorkerFields
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
@@ -36,6 +37,7 @@ class WorkerOptions(NamedTuple):
         is_json: Whether nothing that they send is unpickled.
         fields: Fields of a deploy file.
         assigned: The globals that the initializer assigns.
+        places: The paths of this machine that they have.
         is_executor: Whether they are for an executor.
     """
 
@@ -45,6 +47,7 @@ class WorkerOptions(NamedTuple):
     is_json: bool
     fields: Mapping[str, Any]
     assigned: Assigned = Assigned()
+    places: Places = Places()
     is_executor: bool = False
 
     def can_share(self, other: WorkerOptions) -> bool:
@@ -82,7 +85,7 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         )
     if workers is not None and workers > MOST_WORKERS:
         raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
-    notes = Notes(assigned=assigned_by(initializer))
+    notes = Notes(assigned=assigned_by(initializer), places=places_of(fields.get("files")))
     first = None if initializer is None else function_of(initializer, notes, "the initializer")
     return WorkerOptions(
         workers,
@@ -91,5 +94,6 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         results == "json",
         fields,
         notes.assigned,
+        notes.places,
         method == "executor",
     )

@@ -9,10 +9,12 @@ from __future__ import annotations
 import functools
 import marshal
 import operator
+import os
 import sys
 import typing
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
+from pathlib import Path, PurePath
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -22,8 +24,10 @@ import cloudpickle
 from swarmlet.client.environment import plugins
 from swarmlet.client.functions import bytecode, classes, registries
 from swarmlet.client.functions.pieces import Writer
+from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker import definitions, wire
 from swarmlet.client.functions.worker.definitions import MAIN
+from swarmlet.client.log_reporter import logger
 from swarmlet.model.digest import sha256
 
 #: The generators behind ``random.random`` and ``numpy.random.rand``, by their classes. Each worker uses its
@@ -44,6 +48,8 @@ class Notes:
     Attributes:
         has_versions: Whether workers take what the program changes during the session, as for an executor.
         assigned: The globals that the initializer assigns.
+        places: The paths of this machine that workers have.
+        warned: Gets the globals that name another path of it.
         modules: Gets the modules that the pickles refer to, or that their code imports.
         registered: What the script has registered in its modules, for each set of needed modules.
         originals: Gets the functions, classes and namespaces that travel, by their tokens.
@@ -51,6 +57,8 @@ class Notes:
 
     has_versions: bool = False
     assigned: bytecode.Assigned = bytecode.Assigned()  # noqa: RUF009 - it cannot change
+    places: Places = Places()  # noqa: RUF009 - likewise
+    warned: set[str] = field(default_factory=set)
     modules: set[str] = field(default_factory=set)
     registered: dict[frozenset[str], list[registries.Registered]] = field(default_factory=dict)
     originals: dict[Hashable, object] = field(default_factory=dict)
@@ -113,6 +121,8 @@ class Pickler(_Values):
 
     def reducer_override(self, value: Any) -> Any:
         """Note the modules of a value, and return how it is rebuilt."""
+        if self._notes.places.listed and isinstance(value, Path) and (moved := self._moved(value)):
+            return moved.__reduce__()
         reduced = super().reducer_override(value)
         if isinstance(value, ModuleType):
             self._need(value.__name__)
@@ -130,6 +140,23 @@ class Pickler(_Values):
     def dump_function(self, function: object, registered: Iterable[registries.Registered]) -> None:
         """Pickle a function, after what the script has registered in its modules."""
         self.dump(_Call(definitions.registered, ([*map(tuple, registered)], function)))
+
+    def _moved(self, path: PurePath) -> _Call | None:
+        """Return what makes the path on a worker for one of this machine, if the worker has it."""
+        if (parts := self._notes.places.split(path)) is None:
+            return None
+        self._notes.originals[str(parts[0])] = parts[0]
+        return _Call(definitions.path_in, (str(parts[0]), parts[1]))
+
+    def _as_path(self, name: str, value: object) -> object:
+        """Return a global for a worker, and warn if it is a path of this machine that stays here."""
+        if not (isinstance(value, Path) or (type(value) is str and os.path.isabs(value))):  # noqa: PTH117 - any text
+            return value
+        if self._notes.places.is_left_behind(PurePath(value)) and name not in self._notes.warned:
+            self._notes.warned.add(name)
+            logger.warning("%s is %s, which the nodes lack: name what they need in  files=[...]", name, value)
+        moved = self._moved(PurePath(value)) if isinstance(value, str) else None
+        return value if moved is None else _Call(str, (moved,))
 
     def _need(self, module: str) -> None:
         if module not in {"", __name__, definitions.__name__} and module.partition(".")[0] != "cloudpickle":
@@ -184,7 +211,7 @@ class Pickler(_Values):
         for name in used.keys() & assigned.maybe if id(function.__globals__) == assigned.namespace else ():
             if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
                 used[name] = None
-        return {name: (self._version(value), value) for name, value in used.items()}
+        return {name: (self._version(value), self._as_path(name, value)) for name, value in used.items()}
 
     def _version(self, value: object) -> bytes:
         if not self._notes.has_versions:

@@ -5,12 +5,11 @@ from __future__ import annotations
 import itertools
 import logging
 import sys
-from collections.abc import Iterator, Mapping
-from pathlib import Path
 
 from swarmlet.client.environment.preparation import main_file
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickler import Notes
+from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker.surroundings import Surroundings
 
 _NUMBERS = itertools.count()
@@ -28,37 +27,21 @@ class Session:
 
     def __init__(self, options: WorkerOptions) -> None:
         self.number = next(_NUMBERS)
-        self.notes = Notes(options.is_executor, options.assigned)
+        self.notes = Notes(options.is_executor, options.assigned, options.places)
         self.notes.originals.update(options.initializer.originals if options.initializer else {})
-        self.surroundings = _surroundings(options.fields.get("files"))
+        self.surroundings = _surroundings(options.places)
         self.is_open = True
 
 
-def _surroundings(files: object) -> Surroundings:
-    script, here = main_file(), Path.cwd()
-    folders = [here] if script is None or script.is_relative_to(here) else [here, script.parent]
+def _surroundings(places: Places) -> Surroundings:
+    script = main_file()
     handlers, known = logging.root.handlers, [*logging.root.manager.loggerDict.items()]
     levels = {name: one.level for name, one in known if isinstance(one, logging.Logger) and one.level}
     return Surroundings(
         package=getattr(sys.modules.get("__main__"), "__package__", None) or "",
-        script=script.relative_to(folders[-1]).as_posix() if script else "main.py",
-        links=dict(_links(files, folders)),
+        script=script.relative_to(places.folders[-1]).as_posix() if script else "main.py",
+        links=dict(places.links()),
+        arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",
         log_levels={"": logging.root.level, **levels},
     )
-
-
-def _links(files: object, folders: list[Path]) -> Iterator[tuple[str, str]]:
-    """Yield the paths that listed files have here, each with the name that it gets on the nodes."""
-    listed = (
-        files if isinstance(files, list | tuple) else () if isinstance(files, Mapping | None) else [files]
-    )
-    for path in (Path(str(one)).expanduser().absolute() for one in listed):
-        for folder in folders:
-            if (
-                path.is_relative_to(folder)
-                and path.parent != folder
-                and ".." not in path.parts
-                and path.exists()
-            ):
-                yield path.relative_to(folder).as_posix(), path.name

@@ -382,6 +382,8 @@ def test_failures_that_come_of_the_node_name_their_cause(swarm: Swarm) -> None:
         list(swarm.map(lambda name: os.environ[name], ["SCALE"]))
     assert 'env={"SCALE": ...}' in raised.value.__notes__[-1]
     assert isinstance(raised.value.__cause__, RemoteTracebackError)
+    program = "import pathlib, swarmlet.client as c\nDATA = pathlib.Path(__file__).parent\n"
+    assert "DATA is " in run(Path.cwd(), f"{program}list(c.Swarm().map(lambda _: DATA, [0]))").stderr
     Path("job.py").write_text("raise ValueError('no tea')")
     with pytest.raises(subprocess.CalledProcessError) as failed:
         swarm.run(python="job.py").output()

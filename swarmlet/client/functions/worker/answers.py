@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import operator
 import traceback
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
@@ -24,6 +25,9 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
         """Return a reference to the client's object, or pickle a value as cloudpickle does."""
         if (token := definitions.tokens.get(id(value))) is not None:
             return definitions.original, (token,)
+        for home in definitions.homes:
+            if type(value) is type(home) and value.is_relative_to(home):
+                return operator.truediv, (home, str(value.relative_to(home)))
         return super().reducer_override(value)
 
 

@@ -15,6 +15,10 @@ from .wire import Form, Kind
 
 #: Seconds after which the calls of a chunk that have not begun go back to the client.
 _CHUNK_S: Final = 0.25
+_NOT_LOADED: Final = (
+    "this came of unpickling the function with the globals that it uses: create the object at fault in an"
+    " initializer, or give its class a  __reduce__"
+)
 
 
 class Loader(pickle.Unpickler):
@@ -85,7 +89,11 @@ class Caller:
 
     def _call(self, arguments: Loader) -> object:
         if self._function is None or self._is_fresh:
-            self._function = Loader(self._pickled).load()
+            try:
+                self._function = Loader(self._pickled).load()
+            except (AttributeError, TypeError) as failure:
+                failure.add_note(_NOT_LOADED)
+                raise
         function, (form, given) = self._function, arguments.load()
         if form == Form.WHOLE:
             return function(*given)

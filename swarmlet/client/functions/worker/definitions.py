@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import enum
 import functools
+import os
 import sys
 import typing
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
@@ -23,13 +24,18 @@ _copies: dict[Hashable, Any] = {}
 _namespaces: dict[Hashable, dict[str, Any]] = {}
 #: The version of each copy by its token, and of each variable by the id of its namespace and its name.
 _versions: dict[Hashable, bytes] = {}
+#: The worker's directory, before a function changes into another.
+_directory = ["."]
 #: The token of each copy, by its id.
 tokens: dict[int, Hashable] = {}
+#: The worker's directory as a ``Path``, once it stands for a folder of the client.
+homes: list[Any] = []
 
 
 def use_main_module() -> None:
     """Let the client's script have this process's ``__main__``, where pickle and typing look for names."""
     _namespaces[MAIN] = vars(sys.modules[MAIN])
+    _directory[0] = os.getcwd()  # noqa: PTH109 - pathlib is slow to import
 
 
 def namespace(token: Hashable, attributes: dict[str, Any]) -> dict[str, Any]:
@@ -136,6 +142,17 @@ def _is_new(key: Hashable, version: bytes) -> bool:
 def original(token: Hashable) -> Any:
     """Return the object with a token. Only the client calls this, in its own way."""
     return _copies[token]
+
+
+def path_in(folder: str, rest: str) -> Any:
+    """Return the path here for one in a folder of the client, which is the folder's token too."""
+    from pathlib import Path  # noqa: PLC0415 - slow to import
+
+    if folder not in _copies:
+        _copies[folder] = Path(_directory[0])
+        tokens[id(_copies[folder])] = folder
+    homes[:] = [_copies[folder]]
+    return _copies[folder] / rest
 
 
 def alias(name: str, parameters: str) -> Any:

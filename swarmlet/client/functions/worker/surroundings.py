@@ -20,6 +20,7 @@ class Surroundings(TypedDict):
         package: The package of a script that runs by ``python -m``.
         script: The path of the script in the worker's directory, though it is not there.
         links: The further paths of files in that directory, each with the file's own.
+        arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
         log_levels: The levels that loggers were given.
     """
@@ -27,6 +28,7 @@ class Surroundings(TypedDict):
     package: str
     script: str
     links: dict[str, str]
+    arguments: list[str]
     log_format: str
     log_levels: dict[str, int]
 
@@ -40,6 +42,7 @@ def take(given: Surroundings) -> None:
     spec = ModuleSpec(".".join(filter(None, (given["package"], definitions.MAIN))), None)
     main.update(__spec__=spec, __package__=given["package"], __file__=os.path.abspath(given["script"]))  # noqa: PTH100
     definitions.use_main_module()
+    sys.argv[:] = given["arguments"]
     _link(given["links"], given["script"])
     if given["log_format"]:
         with contextlib.suppress(ValueError):  # a format of another style
