@@ -7,7 +7,9 @@ needs it, so a change needs no restart.
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -40,6 +42,19 @@ def in_effect(config: Config) -> Sharing:
     kept, names = stored(config.data_dir), {folder.name for folder in config.folders}
     folders = (*config.folders, *(folder for folder in kept.folders if folder.name not in names))
     return Sharing(folders, kept.privileged if config.privileged is None else config.privileged)
+
+
+@contextlib.contextmanager
+def changing(data_dir: str) -> Iterator[Sharing]:
+    """Yield what is stored. Other commands wait for the block, so that none undoes the change of another."""
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(
+            OSError
+        ):  # some file systems have no locks; :func:`store` names other faults
+            folder = os.open(data_dir, os.O_DIRECTORY)
+            stack.callback(os.close, folder)
+            fcntl.flock(folder, fcntl.LOCK_EX)
+        yield stored(data_dir)
 
 
 def store(data_dir: str, sharing: Sharing) -> None:

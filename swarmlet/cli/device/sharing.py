@@ -73,17 +73,18 @@ def add_privileged(parser: Parser) -> None:
 def share(args: argparse.Namespace, render: Renderer) -> Exit:
     """Add folders to those that are shared, and list them all."""
     config = _node(args)
-    kept, now = sharing.stored(config.data_dir), _in_effect(config)
-    if args.folders:
+    with sharing.changing(config.data_dir) as kept:
+        now = _in_effect(config)
         folders, fixed = list(kept.folders), [one for one in now.folders if one not in kept.folders]
         for entry in args.folders:
             folders = with_folder(folders, fixed, _folder_of(entry))
         new = [folder for folder in folders if folder not in kept.folders]
         for folder in new:
             _prepare(folder, config.data_dir, render)
-        now = _change(config, replace(kept, folders=tuple(folders)))
-        if new:
-            _open_service(config.data_dir, render)
+        if args.folders:
+            now = _change(config, replace(kept, folders=tuple(folders)))
+    if new:
+        _open_service(config.data_dir, render)
     rows = [[one.name, one.path, "read-only" if one.read_only else "read-write"] for one in now.folders]
     render.emit(
         {"apiVersion": API_VERSION, "items": [folder._asdict() for folder in now.folders]},
@@ -97,15 +98,16 @@ def share(args: argparse.Namespace, render: Renderer) -> Exit:
 def unshare(args: argparse.Namespace, render: Renderer) -> Exit:
     """Stop sharing folders. Containers that have them keep them until they end."""
     config = _node(args)
-    kept, now, gone = sharing.stored(config.data_dir), _in_effect(config), set[ListedFolder]()
-    for word in args.folders:
-        named = {one for one in now.folders if word == one.name or _whole(word) == one.path}
-        if not named:
-            raise usage_error(f"{word} is not shared", "swarmlet share  lists the shared folders")
-        if not named <= {*kept.folders}:
-            raise usage_error(f"SWARM_FOLDERS shares {word}", "remove it there, and restart the agent")
-        gone |= named
-    now = _change(config, replace(kept, folders=tuple(one for one in kept.folders if one not in gone)))
+    with sharing.changing(config.data_dir) as kept:
+        now, gone = _in_effect(config), set[ListedFolder]()
+        for word in args.folders:
+            named = {one for one in now.folders if word == one.name or _whole(word) == one.path}
+            if not named:
+                raise usage_error(f"{word} is not shared", "swarmlet share  lists the shared folders")
+            if not named <= {*kept.folders}:
+                raise usage_error(f"SWARM_FOLDERS shares {word}", "remove it there, and restart the agent")
+            gone |= named
+        now = _change(config, replace(kept, folders=tuple(one for one in kept.folders if one not in gone)))
     for folder in sorted(gone):
         if folder in now.folders:
             render.warn(f"SWARM_FOLDERS still shares {folder.path}: remove it there, and restart the agent")
@@ -122,7 +124,9 @@ def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
         render.out("on" if _in_effect(config).privileged else "off")
         return Exit.DONE
     wanted = args.state == "on"
-    if _change(config, replace(sharing.stored(config.data_dir), privileged=wanted)).privileged != wanted:
+    with sharing.changing(config.data_dir) as kept:
+        now = _change(config, replace(kept, privileged=wanted))
+    if now.privileged != wanted:
         raise usage_error("the setting SWARM_PRIVILEGED says otherwise", "remove it, and restart the agent")
     if wanted:
         render.say("administrators of the cluster may now run privileged apps here, which amounts to root")

@@ -84,6 +84,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
 
     tv, music = app("tv"), app("music")
     first = home.stratoswarm("deploy", tv)
+    assert "--use-shared" not in first.stderr, "that would hide what it writes from now on"
     assert on_node(home, *printed(first.stderr, "swarmlet share")[1:]).returncode == 0
 
     kept = home.stratoswarm("deploy", tv)

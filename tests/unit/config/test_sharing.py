@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -70,3 +71,14 @@ def test_a_link_in_the_data_directory_is_replaced_and_not_followed(tmp_path: Pat
         (tmp_path / name).symlink_to("other")
     sharing.store(str(tmp_path), Sharing((TV,)))
     assert (sharing.stored(str(tmp_path)), (tmp_path / "other").read_text()) == (Sharing((TV,)), "mine")
+
+
+def test_changes_at_the_same_moment_all_count(tmp_path) -> None:
+    def share(number: int) -> None:
+        with sharing.changing(str(tmp_path)) as kept:
+            folder = ListedFolder(f"f{number}", f"/srv/{number}", read_only=False)
+            sharing.store(str(tmp_path), sharing.Sharing((*kept.folders, folder)))
+
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(share, range(24)))
+    assert len(sharing.stored(str(tmp_path)).folders) == 24

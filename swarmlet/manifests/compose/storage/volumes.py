@@ -47,11 +47,11 @@ _ARE_UNLENT: Final = (
     "begins as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
     "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
 )
-_SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use-shared"
+_SHARE: Final = "run  {command}  on its node, and deploy again, which says how to switch"
 _SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet share PATH  on its node"
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
-    "keeps its volume with the data in it, although {paths} is shared now. To bring the data along, run "
+    "keeps its volume with the data in it, although a node shares {paths} now. To bring the data along, run "
     " {stop}  and  {backup}  and on the node, as root,  {unpack}  Then, or to leave the data behind,"
     " switch by  stratoswarm deploy --use-shared"
 )
