@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import time
 from collections.abc import Iterator
 from typing import Final
 
@@ -19,6 +20,7 @@ from swarmlet.model.folders import ListedFolder
 
 FILE: Final = "sharing.json"
 _UNFINISHED: Final = f"{FILE}.new"
+_TRIES, _PAUSE_S = 500, 0.02
 
 
 class Sharing(msgspec.Struct, frozen=True):
@@ -53,7 +55,11 @@ def changing(data_dir: str) -> Iterator[Sharing]:
         ):  # some file systems have no locks; :func:`store` names other faults
             folder = os.open(data_dir, os.O_DIRECTORY)
             stack.callback(os.close, folder)
-            fcntl.flock(folder, fcntl.LOCK_EX)
+            for _ in range(_TRIES):  # an agent that started on a full disk holds this lock for good
+                with contextlib.suppress(BlockingIOError):
+                    fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+                time.sleep(_PAUSE_S)
         yield stored(data_dir)
 
 

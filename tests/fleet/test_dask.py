@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -137,7 +138,7 @@ def listening(host: Host | None) -> list[str]:
 
 def files_with(text: str, folder: Path) -> list[Path]:
     found = []
-    for file in folder.rglob("*"):
+    for file in (Path(parent, name) for parent, _, names in os.walk(folder) for name in names):
         with contextlib.suppress(OSError):
             if (
                 not {"packages", "venv"} & {*file.parts}
