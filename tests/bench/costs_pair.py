@@ -62,7 +62,7 @@ def added(rounds: int) -> None:
         subprocess.run([*install, "--python", other, "pandas"], check=True)
         sys.path.append(own)
         names = ["pandas"]
-        list(swarm.map(abs, [0], requirements=names))
+        swarm.each(int, requirements=names)  # every node has pandas
         for name in _SMALL[:rounds]:
             names.append(name)
             began = time.perf_counter()
