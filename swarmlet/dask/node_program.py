@@ -165,7 +165,15 @@ async def _run_scheduler(settings: Settings, **listening: Any) -> None:
         await relay(comm, *await asyncio.open_connection(sock=near))
         return Status.dont_reply
 
-    scheduler.handlers[DASHBOARD] = serve_dashboard
+    async def register_worker(comm: Any, *, address: str, **fields: Any) -> Any:
+        """Drop an earlier worker with this address: its node is lost, which its connection does not show."""
+        if (earlier := scheduler.stream_comms.get(address)) is not None and earlier.comm is not None:
+            earlier.comm.abort()
+            while scheduler.stream_comms.get(address) is earlier:  # noqa: ASYNC110 - Dask has no event for it
+                await asyncio.sleep(0.05)
+        return await scheduler.add_worker(comm, address=address, **fields)
+
+    scheduler.handlers |= {DASHBOARD: serve_dashboard, "register-worker": register_worker}
     await scheduler
     await scheduler.finished()
 
