@@ -100,7 +100,7 @@ class Transfers:
                 stream = _conversation(partial(self._exporter.export, target))
             case ReceiveTarget(folder=""):
                 path = await self._staging_path(target.name)
-                await self._ahead.drop(target.name)
+                await self._ahead.drop(target.name, target.ahead.owners if target.ahead else ())
                 if target.similar:
                     await self._receive_own(target.name, path, ExportTarget(target.similar, "", Passes.AHEAD))
                 stream = _conversation(partial(self._receive, target.name, path, ahead=target.ahead))
@@ -231,7 +231,7 @@ class Transfers:
     async def _install(self, target: InstallTarget) -> tuple[str, ...]:
         path = await self._staging_path(target.name)
         writing = self._ahead.take(target.name) if target.owners else None
-        await self._ahead.drop(target.name)
+        await self._ahead.drop(target.name, target.owners)
         if writing is not None and (written := await writing.result()) is not None:
             return await self._installer.put_in_place(written, target)
         with contextlib.ExitStack() as opened:

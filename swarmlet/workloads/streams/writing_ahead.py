@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Iterable
 
 from swarmlet.errors import SwarmletError
-from swarmlet.link.stream_targets import Ahead
+from swarmlet.link.stream_targets import Ahead, Owner
 from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.staging import Staging
@@ -23,6 +24,7 @@ class WritingAhead:
 
     Attributes:
         arriving: For its receiver.
+        replicas: The workload and the number of each replica whose volumes it writes.
         received: Set when the receiver has ended.
     """
 
@@ -33,6 +35,7 @@ class WritingAhead:
         self.arriving = Arriving()
         self._staged, self._opened = staged, opened
         self._is_read = False
+        self.replicas = {(owner.workload, owner.replica) for owner in ahead.owners}
         self.received = asyncio.Event()
         source = Source(staged.path, self.arriving.listing, staged.contents_so_far(), self._delete_chunks)
         trees = [Tree(*fields) for fields in ahead.trees]
@@ -77,7 +80,7 @@ class AheadByName:
 
     def __init__(self) -> None:
         self._writings: dict[str, tuple[WritingAhead, asyncio.TimerHandle]] = {}
-        self._dropping: dict[str, asyncio.Future[None]] = {}
+        self._dropping: set[asyncio.Future[None]] = set()
 
     def add(self, name: str, writing: WritingAhead) -> None:
         """Keep a writing; it has the lock of its directory, so there is no other of that name."""
@@ -98,11 +101,17 @@ class AheadByName:
         """Begin to drop a writing, unless it was taken."""
         if name in self._writings and self._writings[name][0] is writing:
             self.take(name)
-            self._dropping[name] = asyncio.ensure_future(writing.drop())
+            self._dropping.add(dropping := asyncio.ensure_future(writing.drop()))
+            dropping.add_done_callback(self._dropping.discard)
 
-    async def drop(self, name: str) -> None:
-        """Drop the writing with a name, if there is one, and wait until its directory is free."""
-        if name in self._writings:
-            self.drop_soon(name, self._writings[name][0])
-        if name in self._dropping:
-            await asyncio.shield(self._dropping[name])
+    async def drop(self, name: str, owners: Iterable[Owner] = ()) -> None:
+        """Drop the writing with a name, and those for some replicas: a new copy takes the names of theirs.
+
+        Returns when nothing is being dropped any more.
+        """
+        replicas = {(owner.workload, owner.replica) for owner in owners}
+        for other, (writing, _) in [*self._writings.items()]:
+            if other == name or writing.replicas & replicas:
+                self.drop_soon(other, writing)
+        if self._dropping:
+            await asyncio.wait(self._dropping)

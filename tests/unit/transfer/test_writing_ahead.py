@@ -141,6 +141,15 @@ async def test_a_restore_that_is_given_up_leaves_nothing_and_the_data_stays(volu
         assert (contents(node.data[0]), node.leftovers()) == (before, [])
 
 
+async def test_an_abandoned_restore_goes_before_another_copy_of_its_volumes_is_written(
+    volume, tmp_path
+) -> None:
+    node = Node(tmp_path / "node")
+    await node.receive(volume)
+    async with node.transfers.serve(ReceiveTarget("other", ahead=RECEIVE.ahead)):
+        assert [name for name in node.leftovers() if name.startswith("restore.")] == []
+
+
 async def test_a_write_that_fails_early_is_done_again_and_damage_is_found(
     volume, tmp_path, monkeypatch
 ) -> None:
