@@ -95,8 +95,10 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     )
     *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
     home.stratoswarm_ok(*backup, str(tmp_path / file))
+    (tmp_path / "srv/tv/config/log").write_text("mine")
     subprocess.run(printed(kept.stderr, "tar -x"), cwd=tmp_path, check=True)
     assert (tmp_path / "srv/tv/config").stat().st_uid == 1000
+    assert (tmp_path / "srv/tv/config/log.~1~").read_text() == "mine"
     switched = home.stratoswarm("deploy", tv, "--use-shared")
     assert (switched.returncode, "stays in the volume" in switched.stderr) == (0, True), switched.stderr
     says(home, "tv", "found tv\n")

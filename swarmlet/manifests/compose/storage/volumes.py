@@ -52,8 +52,8 @@ _SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet sha
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
     "keeps its volume with the data in it, although a node shares {paths} now. To bring the data along, run "
-    " {stop}  and  {backup}  and on the node, as root,  {unpack}  Then, or to leave the data behind,"
-    " switch by  stratoswarm deploy --use-shared"
+    " {stop}  and  {backup}  and on the node, as root,  {unpack}  A file that it replaces stays as NAME.~1~."
+    " Then, or to leave the data behind, switch by  stratoswarm deploy --use-shared"
 )
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
@@ -139,7 +139,9 @@ def _kept_volumes(
 def _unpack_command(file: str, tree: str, folder: str) -> str:
     """Return the command that copies a volume from a backup; the folder gets the owner of the volume too."""
     rename = f"--transform=s,^{tree},.,S"
-    return shlex.join(["tar", "-xpf", file, "--numeric-owner", "-C", folder, rename, tree])
+    return shlex.join(
+        ["tar", "-xpf", file, "--numeric-owner", "--backup=numbered", "-C", folder, rename, tree]
+    )
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
