@@ -10,6 +10,13 @@ from swarmlet.model.views import NodeView, WorkloadView
 from swarmlet.model.volume_list import VolumeView
 
 
+def removed_owners(app: str, volumes: Sequence[VolumeView], listed: Sequence[WorkloadView]) -> list[str]:
+    """Return ``APP/SERVICE`` for each service that has a volume and is not listed any more."""
+    names = {item.spec.name for item in listed if item.spec.app == app}
+    own = (one for one in volumes if one.app and one.app == app and one.workload not in names)
+    return sorted({f"{app}/{one.service}" for one in own})
+
+
 class ComposeFacts(Protocol):
     """A cluster as the user who deploys sees it."""
 
@@ -41,6 +48,10 @@ class ComposeFacts(Protocol):
     @property
     def can_build(self) -> bool:
         """Whether images can be built for this deployment."""
+        ...
+
+    def removed(self, app: str) -> Sequence[WorkloadView]:
+        """Return the workloads that left volumes behind when an application was removed."""
         ...
 
 

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Any
@@ -11,7 +12,8 @@ from typing import Any
 from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.applications import NO_OBJECTS
-from swarmlet.errors import RefusedError, SwarmletError
+from swarmlet.errors import NotFoundError, RefusedError, SwarmletError
+from swarmlet.manifests.facts import removed_owners
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.views import NodeView, WorkloadView
 from swarmlet.model.volume_list import VolumeView
@@ -22,6 +24,7 @@ class ClusterFacts:
 
     def __init__(self, api: Api) -> None:
         self._api = api
+        self._removed: dict[str, list[WorkloadView]] = {}
         #: False once the coordinator has refused to list objects of Kubernetes.
         self.stores_objects = True
 
@@ -74,6 +77,14 @@ class ClusterFacts:
         from swarmlet.client.docker.builds import find_builder  # noqa: PLC0415 - few files need it
 
         return find_builder() is not None
+
+    def removed(self, app: str) -> Sequence[WorkloadView]:
+        if app not in self._removed:
+            self._removed[app] = []
+            for name in removed_owners(app, self.volumes, self.all_workloads):
+                with contextlib.suppress(NotFoundError):
+                    self._removed[app].append(self._api.workloads.get(name))
+        return self._removed[app]
 
     def objects(self, namespace: str, *, prune: bool) -> Sequence[dict[str, Any]]:
         try:

@@ -93,6 +93,9 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, (
         "also while it is stopped"
     )
+    if users == 2:
+        home.stratoswarm_ok("rm", "tv")
+        assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, "and after  rm"
     *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
     home.stratoswarm_ok(*backup, str(tmp_path / file))
     (tmp_path / "srv/tv/config/log").write_text("mine")
@@ -104,6 +107,10 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     says(home, "tv", "found tv\n")
     assert (tmp_path / "srv/tv/config/log").read_text() == "tv\ntv\n"
     assert "unchanged" in home.stratoswarm_ok("deploy", tv)
+    if users == 2:
+        home.stratoswarm_ok("rm", "tv")
+        again = home.stratoswarm("deploy", tv)
+        assert (again.returncode, "volume" in again.stderr) == (0, False), "it goes on with the folder"
 
     listed = on_node(home, "share", f"{tmp_path}/srv/music/config").stdout
     assert [line.split()[0] for line in listed.splitlines()[1:]] == ["config", "music-config"]

@@ -62,6 +62,9 @@ class EmptyCluster:
     can_build = False
     version = ""
 
+    def removed(self, app: str) -> tuple[()]:
+        return ()
+
     def objects(self, namespace: str, *, prune: bool) -> list[dict[str, object]]:
         return []
 

@@ -13,6 +13,7 @@ from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.in_place import sources_of, why_not_copied
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
+from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
 
@@ -43,8 +44,9 @@ def host_warnings(cluster: ClusterState, app: str, diffs: Sequence[Difference]) 
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
-        for volume in before.spec.volumes if before and not before.rollout.dropped else ():
-            if folder := folders.get(from_root(volume.path)):
+        for volume in before.spec.volumes if before else ():
+            is_there = row or cluster.homes.copies(key_of(spec, 0, volume))
+            if is_there and (folder := folders.get(from_root(volume.path))):
                 yield (
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
                     f" What it wrote there stays in the volume {volume.name}: deploying copies nothing"

@@ -9,12 +9,13 @@ from functools import cached_property
 from typing import Any, Final, TypeVar
 
 from swarmlet import __version__
-from swarmlet.coordinator.control import folders, nodes, secrets, volumes
+from swarmlet.coordinator.control import folders, lookup, nodes, secrets, volumes
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads import status
+from swarmlet.manifests.facts import removed_owners
 from swarmlet.manifests.pasted_file import translate
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.objects import ObjectList
@@ -82,6 +83,9 @@ class _Facts:
         is_admin = self._context.role is Role.ADMIN
         return {item.name for item in self._ask(secrets.listing(self._context)).items} if is_admin else set()
 
+    def removed(self, app: str) -> Sequence[WorkloadView]:
+        return self._ask(_shown(self._context, removed_owners(app, self.volumes, self.all_workloads)))
+
     def objects(self, namespace: str, *, prune: bool) -> Sequence[dict[str, Any]]:  # noqa: ARG002 - never
         if refusal := self._context.access.refusal(Role.OPERATOR):  # objects are of the whole cluster
             raise refusal
@@ -93,3 +97,7 @@ class _Facts:
 
 async def _items(listing: Awaitable[Listing[Any]]) -> list[Any]:
     return await (await listing).views()
+
+
+async def _shown(context: Context, names: Sequence[str]) -> list[WorkloadView]:
+    return [status.show_workload(context, lookup.workload(context, name)) for name in names]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Collection, Iterable, Iterator
 
 from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import ComposeFacts
@@ -66,17 +67,13 @@ class KnownPaths:
             return ""
         names = {name_of(source) for source in (path, *self.spellings(path))}
         names = {name} if name and name not in names else names  # another path has its usual name
-        return next(
-            (
-                f"{spec.own_name}/0/{volume.name}"
-                for spec in self.deployed(app)
-                for volume in spec.volumes
-                if volume.name in names
-                and (volume.of or spec.name) == spec.name
-                and self.has_volume(app, volume.name)
-            ),
-            "",
-        )
+        for spec, volume in _own_volumes(self.deployed(app), names):
+            if self.has_volume(app, volume):
+                return f"{spec.own_name}/0/{volume}"
+        for spec, volume in _own_volumes((item.spec for item in self._facts.removed(app)), names):
+            if any((kept.workload, kept.name) == (spec.name, volume) for kept in self._facts.volumes):
+                return f"{spec.own_name}/0/{volume}"
+        return ""
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:
         """Return the names of the volumes that a service was last deployed with, by their paths in it."""
@@ -132,3 +129,11 @@ class KnownPaths:
     @property
     def _specs(self) -> list[WorkloadSpec]:
         return [item.spec for item in self._facts.all_workloads]
+
+
+def _own_volumes(specs: Iterable[WorkloadSpec], names: Collection[str]) -> Iterator[tuple[WorkloadSpec, str]]:
+    """Yield each volume with one of these names, with the workload that owns it."""
+    for spec in specs:
+        for volume in spec.volumes:
+            if volume.name in names and (volume.of or spec.name) == spec.name:
+                yield spec, volume.name

@@ -52,8 +52,9 @@ _SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet sha
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
     "keeps its volume with the data in it, although a node shares {paths} now. To bring the data along, run "
-    " {stop}  and  {backup}  and on the node, as root,  {unpack}  A file that it replaces stays as NAME.~1~."
-    " Then, or to leave the data behind, switch by  stratoswarm deploy --use-shared"
+    " {stop}  and  {backup}  and on the node, as root,  {unpack}  Stop other apps that use the folder first."
+    " A file that is replaced stays as NAME.~1~. Then, or to leave the data behind, switch by"
+    "  stratoswarm deploy --use-shared  (save a pasted app as compose.yaml for that)"
 )
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"

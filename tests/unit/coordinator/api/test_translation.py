@@ -28,6 +28,9 @@ class NoFacts:
     nodes = workloads = all_workloads = volumes = folders = ()
     can_build = False
 
+    def removed(self, app: str) -> tuple[()]:
+        return ()
+
 
 async def translated(client: Client, text: str, **more: str) -> dict:
     status, answer = await client.ask("POST", "/v1/deployments/translation", {"text": text, **more})
