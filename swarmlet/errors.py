@@ -74,7 +74,11 @@ class SwarmletError(Exception):
     @property
     def next(self) -> str:
         """The next command or step; the field ``instead`` replaces one that is known not to work."""
-        return self.fields.get("instead") or self.entry.next.format_map(_Fields(self.fields))
+        fields = _Fields(self.fields)
+        first = self.fields.get("address", "").partition(" ")[0]
+        if ":" in first:  # a command takes HOST:PORT, without the words on how it was tried
+            fields["address"] = first
+        return self.fields.get("instead") or self.entry.next.format_map(fields)
 
     def as_dict(self) -> dict[str, object]:
         """Return the stable JSON form shared by CLI and API."""

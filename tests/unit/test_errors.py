@@ -73,3 +73,9 @@ def test_an_exception_from_native_keeps_its_detail() -> None:
     assert failure.code == "SWL-102"
     assert "3 characters are missing" in failure.what
     assert failure.exit_code is Exit.REFUSED
+
+
+@pytest.mark.parametrize("tried", ["hub:7946", "hub:7946 through https_proxy", "hub:7946 (10.0.0.1:7946)"])
+def test_a_suggested_command_has_only_the_address(tried: str) -> None:
+    failure = error(Code.UNREACHABLE, address=tried, detail="nothing listens there")
+    assert (failure.next, tried in failure.what) == ("swarmlet test-connection --cluster hub:7946", True)
