@@ -105,11 +105,11 @@ def test_an_engine_asks_only_for_layers_that_it_lacks(
     tmp_path: Path, engine: docker.APIClient, name: str
 ) -> None:
     kept = Kept(tmp_path / "content")
-    # No other test has this layer in the engine at the same time.
+    # No other test has these layers in the engine at the same time.
     with built_image(tmp_path, files={"/only-here": uuid.uuid4().bytes}) as base:
-        one_more_layer(engine, base, name, "first")
+        one_more_layer(engine, base, name, f"first {name}")
         first = exported(name, kept.place)
-        one_more_layer(engine, base, name, "second")
+        one_more_layer(engine, base, name, f"second {name}")
         second = exported(name, kept.place)
         forget(engine, name)
     with gone_at_the_end(engine, first, second):
