@@ -67,12 +67,12 @@ class KnownPaths:
             return ""
         names = {name_of(source) for source in (path, *self.spellings(path))}
         names = {name} if name and name not in names else names  # another path has its usual name
-        for spec, volume in _own_volumes(self.deployed(app), names):
+        for _, volume in _own_volumes(self.deployed(app), names):
             if self.has_volume(app, volume):
-                return f"{spec.own_name}/0/{volume}"
+                return volume
         for spec, volume in _own_volumes((item.spec for item in self._facts.removed(app)), names):
             if any((kept.workload, kept.name) == (spec.name, volume) for kept in self._facts.volumes):
-                return f"{spec.own_name}/0/{volume}"
+                return volume
         return ""
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:

@@ -127,7 +127,7 @@ def _kept_volumes(
         if (volume := paths.kept_volume(app, path, names[first[path].source]))
     }
     if kept:
-        unpack = (_unpack_command(f"{app}.tar", f"{app}/volumes/{kept[path]}", path) for path in kept)
+        unpack = (_unpack_command(app, kept[path], path) for path in kept)
         notice = _KEEPS_VOLUME.format(
             paths=few([*kept], _NAMED),
             stop=shlex.join(["stratoswarm", "stop", "--app", app]),
@@ -137,12 +137,15 @@ def _kept_volumes(
         yield first[min(kept)].where.fault(notice)
 
 
-def _unpack_command(file: str, tree: str, folder: str) -> str:
-    """Return the command that copies a volume from a backup; the folder gets the owner of the volume too."""
-    rename = f"--transform=s,^{tree},.,S"
-    return shlex.join(
-        ["tar", "-xpf", file, "--numeric-owner", "--backup=numbered", "-C", folder, rename, tree]
-    )
+def _unpack_command(app: str, volume: str, folder: str) -> str:
+    """Return the command that copies a volume from a backup; the folder gets the owner of the volume too.
+
+    It names no service, since the one that has the volume may get another name before the backup is made.
+    """
+    options = ["--numeric-owner", "--backup=numbered", "--wildcards", "--no-wildcards-match-slash"]
+    rename = f"--transform=s,^{app}/volumes/[^/]*/0/{volume},.,S"
+    tree = f"{app}/volumes/*/0/{volume}"
+    return shlex.join(["tar", "-xpf", f"{app}.tar", *options, "-C", folder, rename, tree])
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
