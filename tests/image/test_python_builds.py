@@ -89,12 +89,12 @@ def test_a_script_gets_its_python_and_a_package_without_a_wheel_for_musl(
     assert world.stratoswarm_ok("logs", "train") == f"native 1.0 {version} glibc\nTrue False\nTrue\n"
 
     (build,) = (world.directory / "pi/packages").glob("python-*")
-    unpacked = build.stat().st_ctime_ns
+    unpacked = (build / "python").stat().st_ctime_ns  # the time of the folder above is that of its last use
     script.write_text("import sys; print(sys.prefix)")
     world.stratoswarm_ok(
         "run", "--name", "again", "--wait", "--python", str(script), "--python-version", version
     )
-    assert (world.stratoswarm_ok("logs", "again"), build.stat().st_ctime_ns) == (
+    assert (world.stratoswarm_ok("logs", "again"), (build / "python").stat().st_ctime_ns) == (
         f"{build}/python\n",
         unpacked,
     )
