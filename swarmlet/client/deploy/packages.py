@@ -231,7 +231,8 @@ def _download(
         if not public:
             return fault._replace(text=fault.text.replace("there is no wheel", "the lock has no wheel"))
         locked = [one for one in locked if one not in public]
-    lines = [line for line in asked.packages if line not in {one.line for one in locked}]
+    downloaded = {one.line for one in locked}
+    lines = [line for line in asked.packages if line not in downloaded]
     return (
         pip.download(target, lines, folder, of_index, *["--no-deps"] * bool(asked.locked)) if lines else None
     )

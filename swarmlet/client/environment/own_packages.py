@@ -66,9 +66,8 @@ class OwnPackages:
         by_wheel = {
             lines[name]: wheel_files.requirement_of(wheel, lines[name]) for name, wheel in wheels.items()
         }
-        for_pip = (
-            by_wheel.get(line, line) for line in requirements if line not in {lines[name] for name in plain}
-        )
+        plain_lines = {lines[name] for name in plain}
+        for_pip = (by_wheel.get(line, line) for line in requirements if line not in plain_lines)
         return Split(tuple(for_pip), tuple(wheels[name] for name in sorted(plain)))
 
     def stamps(self, requirements: Sequence[str]) -> list[str]:

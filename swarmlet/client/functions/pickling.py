@@ -127,4 +127,4 @@ def _variables(function: object) -> dict[str, object]:
 
 
 def _is_of_script(value: object) -> bool:
-    return isinstance(value, FunctionType) and value.__module__ == "__main__"
+    return isinstance(value, FunctionType) and registries.is_of_script(value)

@@ -35,8 +35,7 @@ class Paths(LocalPaths, Protocol):
     def kept_volume(self, app: str, path: str, name: str = "") -> str:
         """Return the volume that an application keeps for a folder that was shared later; else nothing.
 
-        The volume is named as in a backup: ``SERVICE/0/NAME``. ``name`` is the one that the path has among
-        those of the file.
+        ``name`` is the volume name that the path has among those of the file.
         """
         ...
 
