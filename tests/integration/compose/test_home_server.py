@@ -142,10 +142,9 @@ def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_p
     assert "unchanged" in home.stratoswarm_ok("deploy", app("b"), "--dry-run")
     assert on_node(home, "share", *map(str, paths.values())).returncode == 0
     said = home.stratoswarm("deploy", app("c", "b", "a"), "--dry-run")
-    copied = dict(re.findall(r"-C (\S+) \S+ m/volumes/(\w)/", said.stderr))
-    assert (copied, said.stdout.count("unchanged")) == ({str(paths[one]): one for one in "ab"}, 2), (
-        said.stderr
-    )
+    copied = dict(re.findall(r"-C (\S+) \S+ 'm/volumes/\*/0/(\S+)'", said.stderr))
+    own = {str(paths[one]): home.workload(one)["spec"]["volumes"][0]["name"] for one in "ab"}
+    assert (copied, len({*own.values()}), said.stdout.count("unchanged")) == (own, 2, 2), said.stderr
 
 
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(
