@@ -53,23 +53,23 @@ def python(name: str, module: str, made_for: Interpreter | None = None) -> Assig
 
 
 def test_packages_are_shared_and_go_when_nobody_needs_them(tmp_path: Path) -> None:
-    async def live() -> None:
-        brought = Brought(tmp_path)
-        packages = Packages(tmp_path / "packages", brought)  # type: ignore[arg-type]
-        first, second, other = python("1", "one"), python("2", "one"), python("3", "two")
-        found = await asyncio.gather(*(packages.get(one, spawn) for one in (first, second, other)))
-        places = [environment.packages for environment in found]
-        assert places[0] == places[1] != places[2]
-        assert Path(places[0] or "", "one.py").exists()
-        for name in "123":
-            packages.leave(name)
-        for one in (tmp_path / "packages").iterdir():
-            os.utime(one, (0, 0))
-        await packages.sweep([other])
-        assert [str(one.parent) for one in sorted(tmp_path.glob("packages/*/*.py"))][:1] == [places[2]]
-        assert [one.name for one in tmp_path.glob("packages/*/*.py")] == ["two.py"] * 2
+    packages = Packages(tmp_path / "packages", Brought(tmp_path))
+    first, second, other = python("1", "one"), python("2", "one"), python("3", "two")
 
-    asyncio.run(live())
+    async def get_all() -> list[Environment]:
+        return await asyncio.gather(*(packages.get(one, spawn) for one in (first, second, other)))
+
+    # The end of the loop also ends the cleanup that  get  starts, which must not see the times set below.
+    places = [environment.packages for environment in asyncio.run(get_all())]
+    assert places[0] == places[1] != places[2]
+    assert Path(places[0], "one.py").exists()
+    for name in "123":
+        packages.leave(name)
+    for one in (tmp_path / "packages").iterdir():
+        os.utime(one, (0, 0))
+    asyncio.run(packages.sweep([other]))
+    assert Path(places[2], "two.py").exists()
+    assert [one.name for one in tmp_path.glob("packages/*/*.py")] == ["two.py"] * 2
 
 
 def test_environments_share_their_files_and_the_last_ones_stay(tmp_path: Path) -> None:
