@@ -31,6 +31,17 @@ class Sha256:
     def hexdigest(self) -> str:
         """Return the hash as 64 small hexadecimal digits."""
 
+@final
+class Xxh128:
+    """The XXH3 hash with 128 bits of the bytes so far, as by ``xxh128sum``. For one thread at a time."""
+
+    def __new__(cls) -> Self: ...
+    def update(self, data: bytes | bytearray | memoryview, /) -> None:
+        """Add bytes."""
+
+    def hexdigest(self) -> str:
+        """Return the hash as 32 small hexadecimal digits."""
+
 # ---------------------------------------------------------------- keys (native/host/keys.rs)
 
 @final

@@ -1,9 +1,10 @@
-//! `Sha256`, by `ring`, which uses the processor's instructions for it.
+//! `Sha256`, by `ring`, which uses the processor's instructions for it, and `Xxh128`, by `twox-hash`.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use ring::digest::{Context, SHA256};
+use twox_hash::XxHash3_128;
 
 /// Fewer bytes are hashed sooner than the GIL is given away and taken back.
 const DETACHED_BYTES: usize = 16 * 1024;
@@ -21,19 +22,7 @@ impl Sha256 {
 
     #[pyo3(signature = (data, /))]
     fn update(&mut self, py: Python<'_>, data: &Bound<'_, PyAny>) -> PyResult<()> {
-        let copy; // another thread may change any other buffer meanwhile
-        let bytes = if let Ok(bytes) = data.cast::<PyBytes>() {
-            bytes.as_bytes()
-        } else {
-            copy = PyBuffer::<u8>::get(data)?.to_vec(py)?;
-            &copy
-        };
-        if bytes.len() < DETACHED_BYTES {
-            self.0.update(bytes);
-        } else {
-            py.detach(|| self.0.update(bytes));
-        }
-        Ok(())
+        with_bytes(py, data, |bytes| self.0.update(bytes))
     }
 
     fn digest<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
@@ -45,7 +34,46 @@ impl Sha256 {
     }
 }
 
-/// Registers the class.
+/// The XXH3 hash with 128 bits of the bytes so far. It finds damage, but no forgery.
+#[pyclass(module = "swarmlet._native")]
+struct Xxh128(XxHash3_128);
+
+#[pymethods]
+impl Xxh128 {
+    #[new]
+    fn new() -> Self {
+        Self(XxHash3_128::new())
+    }
+
+    #[pyo3(signature = (data, /))]
+    fn update(&mut self, py: Python<'_>, data: &Bound<'_, PyAny>) -> PyResult<()> {
+        with_bytes(py, data, |bytes| self.0.write(bytes))
+    }
+
+    fn hexdigest(&self) -> String {
+        format!("{:032x}", self.0.finish_128())
+    }
+}
+
+/// Passes the bytes of a buffer to `hash`, without the GIL if there are many.
+fn with_bytes(py: Python<'_>, data: &Bound<'_, PyAny>, hash: impl FnOnce(&[u8]) + Send) -> PyResult<()> {
+    let copy; // another thread may change any other buffer meanwhile
+    let bytes = if let Ok(bytes) = data.cast::<PyBytes>() {
+        bytes.as_bytes()
+    } else {
+        copy = PyBuffer::<u8>::get(data)?.to_vec(py)?;
+        &copy
+    };
+    if bytes.len() < DETACHED_BYTES {
+        hash(bytes);
+    } else {
+        py.detach(|| hash(bytes));
+    }
+    Ok(())
+}
+
+/// Registers the classes.
 pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
-    module.add_class::<Sha256>()
+    module.add_class::<Sha256>()?;
+    module.add_class::<Xxh128>()
 }

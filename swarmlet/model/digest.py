@@ -10,7 +10,7 @@ from functools import cache
 from typing import IO, TYPE_CHECKING, Final, cast
 
 if TYPE_CHECKING:
-    from swarmlet._native import Sha256
+    from swarmlet._native import Sha256, Xxh128
 
 #: Bytes of a file that are read at a time.
 _PIECE: Final = 256 * 1024
@@ -32,6 +32,15 @@ def sha256(data: bytes | bytearray | memoryview = b"") -> Sha256:
     digest = _implementation()()
     digest.update(data)
     return digest
+
+
+def xxh128() -> Xxh128 | None:
+    """Return a new hash that finds damage many times faster than SHA-256; ``None`` without the extension."""
+    try:
+        from swarmlet._native import Xxh128  # noqa: PLC0415 - as above
+    except ImportError:
+        return None
+    return Xxh128()
 
 
 def sha256_hex(data: bytes) -> str:

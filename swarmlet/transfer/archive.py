@@ -1,7 +1,7 @@
 """Writes and checks the backup of an application: one tar archive, with one directory in it.
 
-That directory has ``backup.json`` first, then the trees that it names, and ``checksum`` last: the SHA-256 of
-all bytes before. An archive gets its name only after it was read back from the disk, as a restore reads it.
+That directory has ``backup.json`` first, then the trees that it names, and ``checksum`` last.
+An archive gets its name only after it was read back from the disk, as a restore reads it.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.digest import sha256
 from swarmlet.system import portable
 from swarmlet.system.private_files import release_pages, sync
+from swarmlet.transfer.archive_checksum import Checksum, matches
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree, digest_of
@@ -83,13 +83,13 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
         Listed(tree.name, tree.in_engine, tree.held, sum(map(data_size, entries)))
         for tree, entries in trees_of(staged.listing(sources))
     )
-    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), sha256()
+    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), Checksum()
     try:
         with staged.create(_UNFINISHED) as file:
             for data in _members(manifest, staged.listing(sources), staged.contents(sources)):
                 checksum.update(data)
                 file.write(data)
-            file.writelines((*_small_file(manifest, _CHECKSUM, f"{checksum.hexdigest()}\n".encode()), END))
+            file.writelines((*_small_file(manifest, _CHECKSUM, checksum.finish()), END))
             file.flush()
             os.fsync(file.fileno())
             size = file.tell()
@@ -212,9 +212,9 @@ def open_archive(file: IO[bytes], path: str) -> Archive:
 def check_content(backup: Archive, path: str, on_progress: Callable[[int, int], None]) -> None:
     """Compare an open backup with its checksum; else as :func:`check_archive`."""
     file, last = backup.file, backup.last
-    expected = portable.read_at(file.fileno(), 64, last.content_offset)
+    checksum = portable.read_at(file.fileno(), min(last.entry.size, BLOCK), last.content_offset)
     rest = portable.read_at(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
-    if _sha256(file, last.offset, on_progress).encode() != expected or rest.strip(b"\0"):
+    if not matches(checksum, _pieces(file, last.offset, on_progress)) or rest.strip(b"\0"):
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
 
 
@@ -249,9 +249,7 @@ def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple
     return offsets, member
 
 
-def _sha256(file: IO[bytes], size: int, on_progress: Callable[[int, int], None]) -> str:
-    checksum = sha256()
+def _pieces(file: IO[bytes], size: int, on_progress: Callable[[int, int], None]) -> Iterator[bytes]:
     for offset in range(0, size, CHUNK):
-        checksum.update(portable.read_at(file.fileno(), min(CHUNK, size - offset), offset))
+        yield portable.read_at(file.fileno(), min(CHUNK, size - offset), offset)
         on_progress(offset, size)
-    return checksum.hexdigest()

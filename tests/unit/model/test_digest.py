@@ -1,4 +1,4 @@
-"""The native SHA-256 is SHA-256."""
+"""The native hashes are the standard ones."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.digest import sha256, sha256_hex, sha256_of_file
+from swarmlet.model.digest import sha256, sha256_hex, sha256_of_file, xxh128
 
 
 @given(st.binary())
@@ -33,6 +33,15 @@ def test_pieces_of_any_size_and_type_give_the_hash_of_the_whole(pieces):
 def test_a_file_is_hashed_to_its_end():
     data = bytes(range(251)) * 4000
     assert sha256_of_file(io.BytesIO(data)).digest() == hashlib.sha256(data).digest()
+
+
+@given(st.integers(0, 1_004_000))
+def test_xxh128_gives_what_xxh128sum_gives(cut):
+    data, digest = bytes(range(251)) * 4000, xxh128()
+    assert digest.hexdigest() == "99aa06d3014798d86001c324468d497f"
+    digest.update(data[:cut])
+    digest.update(memoryview(data)[cut:])
+    assert digest.hexdigest() == "13ab209390874852d1331908dee666bf"
 
 
 def test_it_does_not_load_openssl():

@@ -22,7 +22,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from swarmlet.errors import SwarmletError
-from swarmlet.transfer import archive, tree_reader
+from swarmlet.transfer import archive, archive_checksum, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Have, Tree, digest_of, packed
@@ -124,12 +124,36 @@ def test_a_backup_with_any_byte_changed_or_missing_is_refused(volume: Path, tmp_
     path = backup_of(volume, tmp_path)
     whole, rng = path.read_bytes(), random.Random(2)
     last = whole.rindex(b"shop/checksum")
-    places = [0, 300, 700, last - 1, last + 520, *(rng.randrange(last) for _ in range(20))]
+    places = [0, 300, 700, last - 1, last + 520, last + 590, *(rng.randrange(last) for _ in range(20))]
     for place in places:
         for damaged in (whole[:place], whole[:place] + bytes([whole[place] ^ 1]) + whole[place + 1 :]):
             path.write_bytes(damaged)
             with path.open("rb") as file, pytest.raises(SwarmletError, match="SWL-573"):
                 archive.check_archive(file, "shop.tar")
+
+
+def test_a_backup_opens_with_and_without_the_quick_checksum(
+    volume: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    both = backup_of(volume, tmp_path).read_bytes()
+    last = both.rindex(b"shop/checksum")
+    assert both[last + 512 :].startswith(hashlib.sha256(both[:last]).hexdigest().encode() + b"\n")
+    with monkeypatch.context() as on_windows:
+        on_windows.setattr(archive_checksum, "xxh128", lambda: None)
+        with (tmp_path / "shop.tar").open("rb") as file:
+            archive.check_archive(file, "shop.tar")
+        path = backup_of(volume, tmp_path)
+    with path.open("r+b") as file:
+        backup = archive.check_archive(file, "shop.tar")
+        assert backup.last.entry.size == 65
+        os.pwrite(file.fileno(), b"x", last + 512)
+        with pytest.raises(SwarmletError, match="SWL-573"):
+            archive.check_archive(file, "shop.tar")
+
+
+def test_a_released_backup_with_both_checksums_is_whole() -> None:
+    with (Path(__file__).parents[2] / "released/volume-backup-2-xxh128.tar").open("rb") as file:
+        assert archive.check_archive(file, "shop.tar").last.entry.size == 65 + 33
 
 
 def test_a_backup_of_a_newer_format_is_named_as_such(volume: Path, tmp_path: Path) -> None:
