@@ -102,12 +102,13 @@ _RULES: Final[dict[str, _Rule]] = {
     "threads": (lambda value: _of(int)(value) and value >= 1, "a whole number from 1 on"),
     "timeout": (_is_seconds, "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
+    "no_copy": (_one_or_list_of(_of(str), _of(str)), "a list of paths"),
     "words": (_is_words, 'each word of a command as a text of its own, as in exec("ls", "-l")'),
 }
 #: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
 _OPTIONS: Final = (
     "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
-    "in_place", "overwrite", "privileged", "build", "use_shared",
+    "in_place", "overwrite", "privileged", "build", "use_shared", "no_copy",
 )  # fmt: skip
 
 

@@ -100,6 +100,7 @@ class DeployKeywords(TypedDict, total=False):
     every: str | None
     in_place: bool
     namespace: str | None
+    no_copy: Sequence[str]
     overwrite: Sequence[str]
     privileged: bool
     prune: bool

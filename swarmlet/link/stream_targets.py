@@ -9,7 +9,7 @@ import msgspec
 
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import TRIAL_S
-from swarmlet.model.volumes import Kept, Verified
+from swarmlet.model.volumes import FolderCopy, Kept, Verified
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -317,6 +317,22 @@ class MarkTarget(StreamTarget, frozen=True, tag="mark"):
     verified: Verified | None = None
 
 
+class FolderCopiesTarget(StreamTarget, frozen=True, tag="folder-copies"):
+    """Copies unused volumes into shared folders; the answer is one :class:`FoldersCopied`."""
+
+    copies: tuple[FolderCopy, ...]
+
+
+class FoldersCopied(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the copies did not keep. With ``conflicts`` nothing was copied.
+
+    These are some of the files that differ between a volume and its folder, by the path of the folder.
+    """
+
+    conflicts: dict[str, tuple[str, ...]] = {}
+    losses: tuple[str, ...] = ()
+
+
 #: Targets that copy volumes.
 TransferTarget = (
     ExportTarget
@@ -328,6 +344,7 @@ TransferTarget = (
     | MarkTarget
     | BackupPartTarget
     | ProgressTarget
+    | FolderCopiesTarget
 )
 #: Targets in one replica, and those that concern all workloads of a node.
 ReplicaTarget = PortTarget | DatagramsTarget | CommandTarget | FilesTarget

@@ -12,6 +12,7 @@ from swarmlet.manifests.deploy_file.scripts import Needed
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.volumes import FolderCopy
 
 if TYPE_CHECKING:
     from swarmlet.manifests.kubernetes.deployments import Manifests
@@ -58,6 +59,7 @@ class Bundle(NamedTuple):
         compose_files: The files of a Compose project, with one that nobody named.
         included: The paths in the folder that gave variables, secrets or services.
         manifests: The objects of Kubernetes, which are stored with the requests.
+        shared_later: The volumes that the application has used for paths that are shared folders now.
     """
 
     format: Format
@@ -75,3 +77,4 @@ class Bundle(NamedTuple):
     manifests: Manifests | None = None
     spare_builds: Mapping[str, Build] = MappingProxyType({})
     as_privileged: Droppable | None = None
+    shared_later: tuple[FolderCopy, ...] = ()

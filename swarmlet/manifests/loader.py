@@ -138,6 +138,7 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
         as_privileged=_as_privileged(project, files.folder, bundle.faults) if bundle.faults else None,
         compose_files=project.paths,
         included=project.named,
+        shared_later=converted.shared_later,
     )
 
 

@@ -40,7 +40,8 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     files = Files(["-"], {"-": data}, folder, unnamed="line")
     if any_manifest([data]):
         return _of_manifests(files, facts, pasted.project)
-    bundle = load_file(files, {}, facts, LoadOptions(privileged=bool(pasted.privileged)))
+    options = LoadOptions(privileged=bool(pasted.privileged), use_shared=bool(pasted.use_shared))
+    bundle = load_file(files, {}, facts, options)
     faults = [*bundle.faults]
     faults += (
         needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
@@ -60,10 +61,11 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
             compose=compose,
             needs_privileges=needs_privileges,
         )
+    copies = bundle.shared_later if pasted.use_shared else ()
+    request = replace(bundle.requests[0], privileged=pasted.privileged or UNSET, copies=copies or UNSET)
     return TranslationView(
-        request=with_kinds(
-            replace(bundle.requests[0], privileged=pasted.privileged or UNSET), lambda: facts.nodes
-        ),
+        request=with_kinds(request, lambda: facts.nodes),
+        shared_later=tuple(one.host_path for one in bundle.shared_later),
         warnings=tuple(warnings),
         compose=compose,
         secrets=dict(bundle.secrets),

@@ -108,6 +108,9 @@ BACKUP_LISTS: Final = "backup-lists"
 #: Checks a backup in a lent folder and sends parts of it, and tells how far a copy is.
 BACKUP_PARTS: Final = "backup-parts"
 
+#: Copies volumes into shared folders.
+FOLDER_COPIES: Final = "folder-copies"
+
 #: Fetches an image on request.
 FETCHES: Final = "fetches"
 
@@ -347,6 +350,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
     Feature(BACKUP_LISTS, "way to list backups", _none),
     Feature(BACKUP_PARTS, "way to check backups", _none),
+    Feature(FOLDER_COPIES, "way to copy volumes into folders", _none),
     Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
     Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
     Feature(LISTINGS, "way to keep deployed files as they are on their disk", _has_listings),

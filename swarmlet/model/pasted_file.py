@@ -16,13 +16,14 @@ class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/deployments/translation``: a Compose file, a deploy file, manifests or ``docker run``.
 
     ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder, or
-    for the namespace of manifests. ``privileged`` is the option of ``stratoswarm deploy``.
+    for the namespace of manifests. ``privileged`` and ``use_shared`` are as in ``stratoswarm deploy``.
     """
 
     text: _Text
     variables: _Text = ""
     project: Name = ""
     privileged: bool | msgspec.UnsetType = msgspec.UNSET
+    use_shared: bool | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""
@@ -49,6 +50,7 @@ class TranslationView(View, frozen=True, kw_only=True):
         secrets: The secrets to set before the request, by name.
         contents: The files to upload before the request, by digest.
         needs_privileges: Whether ``privileged`` would allow some of the faults.
+        shared_later: The paths for which the application has volumes, and that are shared folders now.
     """
 
     request: DeployRequest | None = None
@@ -59,6 +61,7 @@ class TranslationView(View, frozen=True, kw_only=True):
     secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
     contents: dict[str, bytes] = msgspec.field(default_factory=dict)
     needs_privileges: bool = False
+    shared_later: tuple[str, ...] = ()
 
 
 class FileView(View, frozen=True, kw_only=True):

@@ -16,6 +16,7 @@ from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.pulls import Finding
 from swarmlet.model.spec import Called, Text, User, Variable, limits
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import MOST_REPLICAS
 from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 
@@ -167,6 +168,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     The workloads that ``idle`` names get no replicas; those that have some already stay as they are.
 
     Only with ``privileged`` may a workload get access to its host that it does not have yet.
+
+    ``copies`` are made before the workloads change. That may take long, so only a dry run and
+    ``POST /v1/deployments/copies`` accept them.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -189,6 +193,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     ) = UNSET
     idle: Annotated[tuple[Name, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
     privileged: Annotated[bool, limits(flag="--privileged")] | UnsetType = UNSET
+    copies: Annotated[tuple[FolderCopy, ...], limits(max_length=200)] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,7 +16,7 @@ from msgspec import UNSET, UnsetType
 
 from swarmlet.errors import Code
 from swarmlet.model.names import is_node_name
-from swarmlet.model.spec import Mode, Volume
+from swarmlet.model.spec import Called, Mode, PathFromRoot, Volume
 from swarmlet.model.workload import WorkloadSpec
 
 #: The most volumes in a node's report: the last used ones.
@@ -33,6 +33,23 @@ class Verified(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     node_uid: str = ""
     folder: str = ""
+
+
+class FolderCopy(msgspec.Struct, frozen=True, gc=False):
+    """A volume that an app got for a path that nobody shared, and the folder that is shared there now.
+
+    ``workload`` is the unique name of the volume's owner, and ``folder`` the name of the shared folder.
+    """
+
+    workload: Called
+    volume: Called
+    folder: Called
+    host_path: PathFromRoot
+
+    @property
+    def key(self) -> Key:
+        """The key of the volume."""
+        return self.workload, 0, self.volume
 
 
 class Kept(msgspec.Struct, frozen=True, gc=False):

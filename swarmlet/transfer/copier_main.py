@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
 from typing import IO, Final
 
 import msgspec
@@ -15,6 +16,7 @@ import msgspec
 from swarmlet.model.folder_listing import Found, Listed
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
 from swarmlet.transfer.tree_editor import examine, exchange
+from swarmlet.transfer.tree_merge import conflicts, merge
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items, file_items
 from swarmlet.transfer.tree_writer import OwnerError, write_directory
 
@@ -56,6 +58,19 @@ class Exchange(Message, frozen=True, tag="exchange"):
     new: Listed | None
 
 
+class Merge(Message, frozen=True, tag="merge"):
+    """Asks to copy the first directory of each pair into the second, unless any of their files differ."""
+
+    pairs: tuple[tuple[str, str], ...]
+
+
+class Merged(Message, frozen=True, tag="merged"):
+    """Answers :class:`Merge`: for each pair its first conflicts, or else what was not kept."""
+
+    conflicts: list[tuple[bytes, ...]]
+    losses: list[tuple[str, ...]]
+
+
 class End(Message, frozen=True, tag="end"):
     """Follows the last entry; it also answers :class:`Write`, with what was not kept."""
 
@@ -79,7 +94,9 @@ class Raised(Message, frozen=True, tag="raised"):
 
 
 _EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
-_Any = Read | Write | Examine | Examined | Exchange | Entry | Chunk | End | Raised
+_Any = Read | Write | Examine | Examined | Exchange | Merge | Merged | Entry | Chunk | End | Raised
+#: The most conflicts that an answer names for one directory.
+_MOST_CONFLICTS: Final = 6
 _DECODER: Final = msgspec.msgpack.Decoder(_Any)
 
 
@@ -132,23 +149,30 @@ def _chunks(read: Callable[[int], bytes]) -> Iterator[bytes]:
         yield message.data
 
 
+def _answer(request: _Any, source: IO[bytes], sink: IO[bytes]) -> None:
+    match request:
+        case Read(path, in_use, _, name) if name:
+            send_items(sink.write, file_items(path, name, in_use=in_use))
+        case Read(path, in_use, covered):
+            send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
+        case Write(path):
+            sink.write(packed(End(write_directory(received_items(source.read), path))))
+        case Examine(root, name):
+            sink.write(packed(Examined(examine(root, name))))
+        case Exchange(root, name, old, new):
+            is_done = exchange(root, name, old, new, _chunks(source.read))
+            sink.write(packed(End(() if is_done else ("the entry",))))
+        case Merge(pairs):
+            found = [tuple(islice(conflicts(*pair), _MOST_CONFLICTS)) for pair in pairs]
+            sink.write(packed(Merged(found, [] if any(found) else merge(pairs))))
+
+
 def serve(source: IO[bytes], sink: IO[bytes]) -> None:
     """Answer requests until they end. The rest of a request that failed is passed over."""
     while True:
         sink.flush()
         try:
-            match receive(source.read):
-                case Read(path, in_use, _, name) if name:
-                    send_items(sink.write, file_items(path, name, in_use=in_use))
-                case Read(path, in_use, covered):
-                    send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
-                case Write(path):
-                    sink.write(packed(End(write_directory(received_items(source.read), path))))
-                case Examine(root, name):
-                    sink.write(packed(Examined(examine(root, name))))
-                case Exchange(root, name, old, new):
-                    is_done = exchange(root, name, old, new, _chunks(source.read))
-                    sink.write(packed(End(() if is_done else ("the entry",))))
+            _answer(receive(source.read), source, sink)
         except EOFError:
             return
         except OSError as failure:

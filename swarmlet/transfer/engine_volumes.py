@@ -26,6 +26,8 @@ from swarmlet.transfer.copier_main import (
     Examine,
     Examined,
     Exchange,
+    Merge,
+    Merged,
     Raised,
     Read,
     Write,
@@ -121,6 +123,14 @@ class Copier:
             self._send(packed(Chunk(piece)))
         self._send(packed(End()))
         return not self.answer()
+
+    def merge(self, pairs: Iterable[tuple[int, int]]) -> Merged:
+        """Copy mounts into others, as ``tree_merge.py`` does."""
+        self._send(packed(Merge(tuple((f"{_MOUNTS}/{one}", f"{_MOUNTS}/{other}") for one, other in pairs))))
+        message = receive(self._read)
+        if not isinstance(message, Merged):
+            raise message.exception() if isinstance(message, Raised) else self._ended()
+        return message
 
     def answer(self) -> tuple[str, ...]:
         """Wait for the copier's answer; return the losses in it."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from swarmlet.client.transport import Routes, part, query_of
+from swarmlet.model.backups import TransferList
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.folder_list import FolderList
 from swarmlet.model.responses import View
@@ -23,6 +24,10 @@ class DeploymentsRoutes(Routes):
     def apply(self, request: DeployRequest) -> DeploymentView:
         """Apply an application's workloads, or show what that would change."""
         return self._transport.change(DeploymentView, "POST", "/v1/deployments", request)
+
+    def apply_with_copies(self, request: DeployRequest) -> TransferList:
+        """Begin to copy volumes into shared folders, and to deploy after that."""
+        return self._transport.change(TransferList, "POST", "/v1/deployments/copies", request)
 
     def start(self, app: str) -> DeploymentView:
         """Start a stopped application again."""

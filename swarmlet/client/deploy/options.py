@@ -30,7 +30,8 @@ class DeployOptions(NamedTuple):
         overwrite: Volumes whose files in conflict are replaced by those of their folders.
         privileged: Give services the access to their host that they ask for.
         build: Build the images of all services that have ``build``, also those that name an image.
-        use_shared: Mount shared folders in place of the volumes that stood in for them.
+        use_shared: Copy volumes into the folders that were shared later, and mount those instead.
+        no_copy: The paths of those folders that get no copy.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -53,6 +54,7 @@ class DeployOptions(NamedTuple):
     privileged: bool = False
     build: bool = False
     use_shared: bool = False
+    no_copy: Sequence[str] = ()
 
 
 def checked(options: DeployOptions) -> DeployOptions:
@@ -70,6 +72,9 @@ def checked(options: DeployOptions) -> DeployOptions:
         raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
     if options.adopt and options.build:
         raise usage_error("--adopt keeps the images that run, and builds none anew", "leave --build out")
+    if options.no_copy and not options.use_shared:
+        raise usage_error("--no-copy is for --use-shared", "add --use-shared, or leave --no-copy out")
+    paths = (options.no_copy,) if isinstance(options.no_copy, str) else options.no_copy
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
     volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite
-    return options._replace(overwrite=volumes, without=tuple(filter(None, keys.split(","))))
+    return options._replace(overwrite=volumes, no_copy=paths, without=tuple(filter(None, keys.split(","))))

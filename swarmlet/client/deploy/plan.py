@@ -111,6 +111,10 @@ def plan(
         store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
         return Plan(bundle.requests, options, api, reporter, bundle, uploads, store)
     request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
+    if options.use_shared:
+        from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
+
+        request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy)
     request, adoption = _for_coordinator(api, _with_host_access(api, request, options), reporter), None
     if warning := image_fetch.other_night(request, options):
         reporter.warn(warning)
@@ -158,6 +162,10 @@ def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentVi
     if plan.node is not None and not dry_run:
         plan.node.permit(request, plan.uploads.folder)
     kept_secrets.keep(plan.api, {} if dry_run else plan.bundle.secrets)
+    if request.copies:
+        from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - as above
+
+        return shared_folders.apply(plan.api, request, plan.reporter)
     if plan.adoption is None or dry_run:
         return plan.api.deployments.apply(request)
     changes = plan.adoption.run(request, follow or partial(until_running, plan))
@@ -231,6 +239,10 @@ def _with_host_access(api: Api, request: DeployRequest, options: DeployOptions) 
         return request
     if _is_known(api, DeployRequest(workloads=(), dry_run=True, privileged=False)):
         return replace(request, privileged=options.privileged or UNSET)
+    if request.copies:
+        raise usage_error(
+            "the coordinator is too old to copy volumes into folders", "stratoswarm cluster update"
+        )
     if is_privileged:
         raise usage_error("the coordinator is too old for privileged apps", "stratoswarm cluster update")
     return replace(request, workloads=older)

@@ -174,6 +174,7 @@ def _command(given: Given, options: DeployOptions, without: Iterable[str]) -> st
         for name in ("every", "timezone", "namespace")
         if getattr(options, name)
     ]
+    flags += [f"--no-copy={path}" for path in options.no_copy]
     flags += ["--without", ",".join(every)] if every else []
     return shlex.join(["stratoswarm", "deploy", *given.names, *flags])
 

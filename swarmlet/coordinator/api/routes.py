@@ -311,6 +311,8 @@ ROUTES: tuple[Route, ...] = (
           "Show where a workload would run", DeploymentView, SubmitRequest, part=True),
     Route("POST", "/v1/deployments", _OPERATOR, deployments.apply,
           "Deploy the workloads of an application", DeploymentView, DeployRequest, part=True),
+    Route("POST", "/v1/deployments/copies", _ADMIN, deployments.apply_with_copies,
+          "Copy volumes into shared folders, and then deploy", TransferList, DeployRequest),
     Route("POST", "/v1/applications/{name}/start", _OPERATOR, deployments.start,
           "Start a stopped application again", DeploymentView, Nothing, part=True),
     Route("DELETE", "/v1/applications/{name}", _OPERATOR, deployments.remove,

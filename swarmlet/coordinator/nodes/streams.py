@@ -29,6 +29,7 @@ from swarmlet.link.stream_targets import (
     ContentTarget,
     DatagramsTarget,
     FilesTarget,
+    FolderCopiesTarget,
     ImageTarget,
     MetricsTarget,
     OutputsTarget,
@@ -44,6 +45,7 @@ from swarmlet.model.features import (
     COMMANDS,
     DATAGRAMS,
     FETCHES,
+    FOLDER_COPIES,
     METRICS,
     OUTPUTS,
     STREAMS,
@@ -63,7 +65,7 @@ _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
     MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
     OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS), BackupsTarget: BACKUP_LISTS,
-    BackupPartTarget: BACKUP_PARTS, ProgressTarget: BACKUP_PARTS,
+    BackupPartTarget: BACKUP_PARTS, ProgressTarget: BACKUP_PARTS, FolderCopiesTarget: FOLDER_COPIES,
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]

@@ -32,6 +32,7 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
 from swarmlet.model.network_spec import Domain
+from swarmlet.model.volumes import FolderCopy
 
 _PROJECT: Final = "COMPOSE_PROJECT_NAME"
 
@@ -41,8 +42,8 @@ class Converted(NamedTuple):
 
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
-    ``volumes`` the names of the volumes that belong to the whole project; ``spare`` as in
-    ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``; ``implied``, by workload, the domains that
+    ``volumes`` the names of the volumes that belong to the whole project; ``spare`` and ``shared_later`` as
+    in ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``; ``implied``, by workload, the domains that
     labels for other proxies ask for, which no deploy file can hold.
     """
 
@@ -56,6 +57,7 @@ class Converted(NamedTuple):
     spare: Mapping[Fault, bool] = MappingProxyType({})
     unquoted: Mapping[str, tuple[str, ...]] = MappingProxyType({})
     implied: Mapping[str, tuple[Domain, ...]] = MappingProxyType({})
+    shared_later: tuple[FolderCopy, ...] = ()
 
     @property
     def is_privileged(self) -> bool:
@@ -156,7 +158,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         for name, workload in with_names(workloads, readers, text_of(app)).items()
     }
     volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
-    workloads, not_kept, refused, named, spare = placed(workloads, volumes, paths, text_of(app))
+    workloads, not_kept, refused, named, spare, shared_later = placed(workloads, volumes, paths, text_of(app))
     lost += not_kept
     backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
     if is_own:
@@ -178,6 +180,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         spare,
         unquoted={to_node_name(name) or name: one.unquoted for name, one in readers.items() if one.unquoted},
         implied={to_node_name(name) or name: domains for name, domains in implied.items()},
+        shared_later=shared_later,
     )
 
 

@@ -23,6 +23,7 @@ from swarmlet.link.stream_targets import (
     BackupsTarget,
     ExportTarget,
     FetchTarget,
+    FolderCopiesTarget,
     Installed,
     InstallTarget,
     MarkTarget,
@@ -45,6 +46,7 @@ from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
 from swarmlet.workloads.driver_protocol import Replicas, Settings
 from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.resources.folders import FolderProvider
+from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.volumes import Volumes
 from swarmlet.workloads.streams import folder_backups
 from swarmlet.workloads.streams.volume_export import Exporter
@@ -117,7 +119,13 @@ class Transfers:
             yield descriptors
 
     async def _answer(
-        self, target: BackupsTarget | ProgressTarget | ArchiveTarget | InstallTarget | MarkTarget
+        self,
+        target: BackupsTarget
+        | ProgressTarget
+        | ArchiveTarget
+        | InstallTarget
+        | MarkTarget
+        | FolderCopiesTarget,
     ) -> object:
         match target:
             case BackupsTarget():
@@ -129,6 +137,12 @@ class Transfers:
                 return await in_thread(
                     partial(folder_backups.write, await self._backup_folder(target), target)
                 )
+            case FolderCopiesTarget():
+                folders = {
+                    one.key: (await asyncio.to_thread(self._shared, one.folder, one.host_path)).source
+                    for one in target.copies
+                }
+                return await self._installer.copy_into(folders)
             case InstallTarget():
                 losses = await self._install(target)
                 return Installed(self._volumes.kept(), losses)
@@ -144,19 +158,18 @@ class Transfers:
         _check_name(target.name)
         return await asyncio.to_thread(self._lent_path, target.folder)
 
+    def _shared(self, folder: str, host_path: str = "", *, read_only: bool = False) -> HostPath:
+        provider = FolderProvider(self._settings.sharing, self._settings.node, self._settings.data_dir)
+        return provider.place(Folder(folder, "/", read_only=read_only), host_path)
+
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
-        settings = self._settings
-        path = (
-            FolderProvider(settings.sharing, settings.node, settings.data_dir)
-            .place(Folder(folder, "/", read_only=read_only))
-            .source
-        )
+        path = self._shared(folder, read_only=read_only).source
         if not os.path.isdir(path):  # noqa: PTH112 - a text
             hint = f"give the agent itself the folder, in a container by  -v {path}:{path}"
             raise error(
                 Code.DEVICE_MISSING,
                 device=folder,
-                node=settings.node.name,
+                node=self._settings.node.name,
                 detail="its agent cannot see it",
                 hint=hint,
             )

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.stream_targets import InstallTarget, Owner
+from swarmlet.link.stream_targets import FoldersCopied, InstallTarget, Owner
 from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import Entry, Tree
@@ -143,6 +143,28 @@ class Installer:
                 await asyncio.to_thread(self._volumes.mark, volume.key, target.backed_up_ms, Verified())
         for name in earlier.values():
             await self._copies().remove(name)
+
+    async def copy_into(self, folders: Mapping[Key, str]) -> FoldersCopied:
+        """Copy volumes of containers into the folders with these paths; raise as :meth:`install`."""
+        self._refuse_used([*folders])
+        for volume in self._volumes.kept():
+            if volume.lost and volume.key in folders:
+                raise error(Code.TRANSFER_FAILED, detail=f"{volume.workload}/{volume.name} is lost")
+        stored = {path: self._volumes.stored(key) for key, path in folders.items()}
+        paths = {one.engine: path for path, one in stored.items() if one and one.engine}
+        if not paths:  # no container has started with them
+            return FoldersCopied()
+        merged = await self._copies().merge(paths)
+        conflicts = zip(paths.values(), merged.conflicts, strict=True)
+        losses = zip(paths.values(), merged.losses, strict=False)
+        return FoldersCopied(
+            {
+                path: tuple(one.decode(errors="replace") for one in names)
+                for path, names in conflicts
+                if names
+            },
+            tuple(f"{loss} in {path}" for path, own in losses for loss in own),
+        )
 
     async def remove_left(self, spare: Iterable[str]) -> None:
         """Remove the volumes of the engine that an earlier agent has noted as spare, except those in use."""

@@ -84,28 +84,29 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
 
     tv, music = app("tv"), app("music")
     first = home.stratoswarm("deploy", tv)
-    assert "--use-shared" not in first.stderr, "that would hide what it writes from now on"
     assert on_node(home, *printed(first.stderr, "swarmlet share")[1:]).returncode == 0
+    folder, switch = tmp_path / "srv/tv/config", printed(first.stderr, "stratoswarm deploy")[1:]
 
     kept = home.stratoswarm("deploy", tv)
     assert ("unchanged" in kept.stdout, "keeps its volume" in kept.stderr) == (True, True), kept.stderr
-    home.stratoswarm_ok(*printed(kept.stderr, "stratoswarm stop")[1:])
-    assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, (
-        "also while it is stopped"
-    )
+    (folder / "log").write_text("mine")
+    refused = home.stratoswarm(*switch, tv)
+    assert (refused.returncode, f"{folder} has log" in refused.stderr) == (2, True), refused.stderr
+    assert {one.name: one.read_text() for one in folder.iterdir()} == {"log": "mine"}
+    says(home, "tv", "found tv\n")
+    as_it_is = home.stratoswarm(*switch, tv, *printed(refused.stderr, "--no-copy"), "--dry-run")
+    assert (as_it_is.returncode, "is not copied" in as_it_is.stderr) == (0, True), as_it_is.stderr
+    (folder / "log").unlink()
     if users == 2:
+        home.stratoswarm_ok("stop", "--app", "tv")
+        assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr
         home.stratoswarm_ok("rm", "tv")
         assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, "and after  rm"
-    *backup, file = printed(kept.stderr, "stratoswarm volume backup")[1:]
-    home.stratoswarm_ok(*backup, str(tmp_path / file))
-    (tmp_path / "srv/tv/config/log").write_text("mine")
-    subprocess.run(printed(kept.stderr, "tar -x"), cwd=tmp_path, check=True)
-    assert (tmp_path / "srv/tv/config").stat().st_uid == 1000
-    assert (tmp_path / "srv/tv/config/log.~1~").read_text() == "mine"
-    switched = home.stratoswarm("deploy", tv, "--use-shared")
-    assert (switched.returncode, "stays in the volume" in switched.stderr) == (0, True), switched.stderr
-    says(home, "tv", "found tv\n")
-    assert (tmp_path / "srv/tv/config/log").read_text() == "tv\ntv\n"
+    switched = home.stratoswarm(*switch, tv)
+    assert (switched.returncode, "is not copied" in switched.stderr) == (0, False), switched.stderr
+    assert folder.stat().st_uid == 1000
+    says(home, "tv", "found tv tv\n")
+    eventually(lambda: (folder / "log").read_text() == "tv\n" * 3, "the third start")
     assert "unchanged" in home.stratoswarm_ok("deploy", tv)
     if users == 2:
         home.stratoswarm_ok("rm", "tv")
@@ -141,10 +142,11 @@ def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_p
     assert home.stratoswarm_ok("deploy", app("b", "a"), "--dry-run").count("unchanged") == 2
     assert "unchanged" in home.stratoswarm_ok("deploy", app("b"), "--dry-run")
     assert on_node(home, "share", *map(str, paths.values())).returncode == 0
-    said = home.stratoswarm("deploy", app("c", "b", "a"), "--dry-run")
-    copied = dict(re.findall(r"-C (\S+) \S+ 'm/volumes/\*/0/(\S+)'", said.stderr))
-    own = {str(paths[one]): home.workload(one)["spec"]["volumes"][0]["name"] for one in "ab"}
-    assert (copied, len({*own.values()}), said.stdout.count("unchanged")) == (own, 2, 2), said.stderr
+    assert home.stratoswarm_ok("deploy", app("c", "b", "a"), "--dry-run").count("unchanged") == 2
+    for name in "ab":
+        home.stratoswarm_ok("exec", name, "--", "sh", "-c", f"echo {name} > /config/whose")
+    home.stratoswarm_ok("deploy", app("c", "b", "a"), "--use-shared")
+    assert [[one.read_text() for one in path.iterdir()] for path in paths.values()] == [["a\n"], ["b\n"], []]
 
 
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(

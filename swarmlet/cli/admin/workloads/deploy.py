@@ -71,7 +71,15 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--use-shared",
         action="store_true",
-        help="mount folders that are shared now in place of the volumes that services have used for them",
+        help="switch from volumes to the folders that were shared later: stop the app, copy its data into "
+        "them, and start it again. No file in a folder is replaced",
+    )
+    parser.add_argument(
+        "--no-copy",
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="with --use-shared, use this folder as it is, without the data of the volume; may be repeated",
     )
     parser.add_argument(
         "--namespace", "-n", metavar="NAME", help="the application of manifests that name no namespace"

@@ -11,6 +11,8 @@ import msgspec
 from swarmlet.coordinator.api.handlers import namespaces
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.http.call import Call, Nothing
+from swarmlet.errors import invalid_request
+from swarmlet.model.backups import TransferList
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
 from swarmlet.model.pulls import FetchLine
@@ -26,7 +28,16 @@ async def try_workload(call: Call[SubmitRequest]) -> DeploymentView:
 
 async def apply(call: Call[DeployRequest]) -> DeploymentView:
     """``POST /v1/deployments``."""
+    if call.body.copies and not call.body.dry_run:
+        raise invalid_request("this route makes no copies", "send it to  POST /v1/deployments/copies")
     return await deploy.deploy(call.context, call.body)
+
+
+async def apply_with_copies(call: Call[DeployRequest]) -> TransferList:
+    """``POST /v1/deployments/copies``."""
+    from swarmlet.coordinator.control.deployments import folder_switch  # noqa: PLC0415 - rarely needed
+
+    return await folder_switch.begin(call.context, call.body)
 
 
 async def start(call: Call[Nothing]) -> DeploymentView:

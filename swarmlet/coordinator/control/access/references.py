@@ -18,6 +18,7 @@ from swarmlet.model import backups, coordinators, network_spec, offsite, people,
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.pulls import Finding
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -97,6 +98,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     spec.Port: dict.fromkeys(("publish", "mdns", "address"), Class.PUBLISHED) | {"host": Class.LENT},
     spec.BackupPolicy: {"folder": Class.BACKUP, "node": Class.NODE},
     Finding: {"name": Class.WORKLOAD, "image": Class.IMAGE},
+    FolderCopy: {"workload": Class.VOLUME_OWNER, "volume": Class.VOLUME, "folder": Class.FOLDER},
     requests.DeployRequest: {
         "app": Class.APPLICATION,
         "new_secrets": Class.SECRET,

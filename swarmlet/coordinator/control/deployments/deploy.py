@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from collections import Counter
 from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
+from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
@@ -76,6 +78,7 @@ from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
 from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.names import few
 from swarmlet.model.pulls import FetchLine, Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
@@ -85,6 +88,7 @@ from swarmlet.model.rollout import Dropped, Phase, Rollout, sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import WorkloadSpec, privileges_of
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -105,6 +109,7 @@ class Plan(NamedTuple):
         warnings: Sentences for the sender.
         steer: Further changes of replicas, which are made together with the others.
         released: The changes by which workloads that end or have ended give up their domains.
+        copies: The volumes to copy into shared folders first, by the uids of their nodes.
     """
 
     request: DeployRequest
@@ -114,6 +119,7 @@ class Plan(NamedTuple):
     warnings: tuple[str, ...] = ()
     steer: tuple[Steer, ...] = ()
     released: tuple[Adjust, ...] = ()
+    copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
 
 
 async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
@@ -179,12 +185,26 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
-    warnings += tuple(host_warnings(cluster, request.app, diffs))
+    warnings += tuple(host_warnings(cluster, request, diffs))
+    copies = _copies(context, request, specs) if request.copies else {}
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
-    return Plan(request, diffs, by_name, found, warnings, released=domain_claims.released(cluster, request))
+    released = domain_claims.released(cluster, request)
+    return Plan(request, diffs, by_name, found, warnings, released=released, copies=copies)
+
+
+def _copies(
+    context: Context, request: DeployRequest, specs: Sequence[WorkloadSpec]
+) -> dict[str, list[FolderCopy]]:
+    from swarmlet.coordinator.control.deployments import folder_copies  # noqa: PLC0415 - rarely needed
+
+    if context.access.refusal(Role.ADMIN):  # the copy is written with the rights of root
+        paths = few([one.host_path for one in request.copies or ()], 3)
+        detail = f"only an administrator can copy the data of {request.app} into {paths}"
+        raise invalid_request(detail, "ask one to run this command; without --use-shared the volume stays")
+    return folder_copies.by_node(context.services.cluster, request.app, specs, request.copies or ())
 
 
 async def view_of(context: Context, plan: Plan) -> DeploymentView:

@@ -13,6 +13,7 @@ from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.in_place import sources_of, why_not_copied
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
@@ -32,9 +33,12 @@ def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[Workl
             raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
 
 
-def host_warnings(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> Iterator[str]:
+def host_warnings(
+    cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
+) -> Iterator[str]:
     """Yield where a folder replaces a volume, ports open for IPv6, and privileges have no effect."""
-    earlier = {row.spec.name: row for row in oldest_first(cluster, app)} if app else {}  # also stopped ones
+    rows = oldest_first(cluster, request.app) if request.app else ()  # also stopped ones
+    earlier, copied = {row.spec.name: row for row in rows}, {one.key for one in request.copies or ()}
     for change, spec, row, _ in diffs:
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
         if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
@@ -45,11 +49,12 @@ def host_warnings(cluster: ClusterState, app: str, diffs: Sequence[Difference]) 
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
         for volume in before.spec.volumes if before else ():
-            is_there = row or cluster.homes.copies(key_of(spec, 0, volume))
-            if is_there and (folder := folders.get(from_root(volume.path))):
+            key = key_of(spec, 0, volume)
+            is_left = key not in copied and (row or cluster.homes.copies(key))
+            if is_left and (folder := folders.get(from_root(volume.path))):
                 yield (
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
-                    f" What it wrote there stays in the volume {volume.name}: deploying copies nothing"
+                    f" What it wrote there stays in the volume {volume.name}, and is not copied"
                 )
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole

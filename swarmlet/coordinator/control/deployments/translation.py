@@ -51,6 +51,7 @@ class _Facts:
         self._objects = objects
         self._context = context
         self._loop = loop
+        self._removed: dict[str, Sequence[WorkloadView]] = {}
 
     @cached_property
     def nodes(self) -> Sequence[NodeView]:
@@ -84,7 +85,10 @@ class _Facts:
         return {item.name for item in self._ask(secrets.listing(self._context)).items} if is_admin else set()
 
     def removed(self, app: str) -> Sequence[WorkloadView]:
-        return self._ask(_shown(self._context, removed_owners(app, self.volumes, self.all_workloads)))
+        if app not in self._removed:
+            names = removed_owners(app, self.volumes, self.all_workloads)
+            self._removed[app] = self._ask(_shown(self._context, names))
+        return self._removed[app]
 
     def objects(self, namespace: str, *, prune: bool) -> Sequence[dict[str, Any]]:  # noqa: ARG002 - never
         if refusal := self._context.access.refusal(Role.OPERATOR):  # objects are of the whole cluster

@@ -8,6 +8,7 @@ import { App } from "./work.js";
 
 const EXAMPLE = "services:\n  web:\n    image: nginx:1.27\n    ports: [\"8081:80\"]\n\nor\n\ndocker run -p 8081:80 nginx:1.27";
 const LARGEST = 1000000;
+const COPY_MS = 500;
 const TEMPLATES = [
   ["A web server", "nginx at a published port", `name: site
 services:
@@ -76,9 +77,9 @@ async function eachPart(checked, act) {
 }
 
 /** Returns the translation of a file, with its changes or the cluster's refusal if it has no fault. */
-async function check({ text, variables, project, privileged }, prune) {
+async function check({ text, variables, project, privileged, useShared }, prune) {
   const given = { text, variables, project: project.trim() || undefined, privileged: privileged || undefined };
-  const found = { ...await ask("POST", "/v1/deployments/translation", given), given };
+  const found = { ...await ask("POST", "/v1/deployments/translation", { ...given, use_shared: useShared || undefined }), given };
   if (found.faults.length) return found;
   if (found.request) found.request.prune = prune;
   const tryOut = async ({ deployment }) => ask("POST", "/v1/deployments", { ...await asTrial(deployment, found.secrets), dry_run: true });
@@ -98,6 +99,20 @@ async function fetchImages(request, secrets, warnings, tell) {
   return found;
 }
 
+/** Deploys a request that copies volumes into shared folders first; returns what a plain deployment answers. */
+async function withCopies(request, tell) {
+  let [job] = (await ask("POST", "/v1/deployments/copies", request)).items;
+  while (job && !job.ended) {
+    tell(`${job.stage} ...`);
+    await new Promise((resolve) => { setTimeout(resolve, COPY_MS); });
+    const { id } = job;
+    job = (await ask("GET", "/v1/transfers")).items.find((one) => one.id === id);
+  }
+  if (!job) throw new Refusal({ what: "The coordinator restarted during the copy", next: "Check the file again" });
+  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: "The app goes on with its volumes", next: job.fields.hint });
+  return { app: request.app, items: job.changes, warnings: [...job.notes, ...job.warnings] };
+}
+
 /** Deploys in the order of `stratoswarm deploy`: nothing changes before the devices have the images. */
 async function deploy(checked, tell, mayKeep) {
   const { secrets, contents } = checked;
@@ -112,7 +127,8 @@ async function deploy(checked, tell, mayKeep) {
   const done = await eachPart(checked, async (part) => {
     const deployment = { ...part.deployment, found: images.get(part.deployment) };
     const answer = await (part.objects ? ask("POST", `/v1/namespaces/${deployment.app}/objects`, { ...part, deployment })
-      : ask("POST", "/v1/deployments", deployment));
+      : deployment.copies ? withCopies(deployment, tell) : ask("POST", "/v1/deployments", deployment));
+    if (deployment.copies) warnings.push(...answer.warnings);
     const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
     for (const { workload_id: id } of mayKeep ? own : []) {
       await ask("PUT", `/v1/workloads/${id}/file`, { ...checked.given, text: checked.compose || checked.given.text })
@@ -120,7 +136,7 @@ async function deploy(checked, tell, mayKeep) {
     }
     return answer;
   });
-  draft = { ...draft, of: null, privileged: false }; // the next Edit asks for the text again
+  draft = { ...draft, of: null, privileged: false, useShared: false }; // the next Edit asks for the text again
   return { ...done, warnings };
 }
 
@@ -131,7 +147,7 @@ export function Deploy({ query }) {
   const [seen, setSeen] = useState({});
   const form = useRef(null);
   const turn = useRef(0); // an answer about an earlier text is dropped
-  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, privileged: false, ...changes }); setSeen({}); };
+  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, privileged: false, useShared: false, ...changes }); setSeen({}); };
   const work = async (busy, act) => {
     const mine = ++turn.current;
     const show = (what) => mine === turn.current && setSeen(what);
@@ -179,9 +195,12 @@ export function Deploy({ query }) {
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
       ${asksForHost && (isAdmin ? html`<p><label><input type="checkbox" checked=${Boolean(given.privileged)}
-        onChange=${(event) => { edit({ privileged: event.target.checked }); checkIt(false); }} />
+        onChange=${(event) => { edit({ useShared: given.useShared, privileged: event.target.checked }); checkIt(false); }} />
         Give it the access that it asks for. This amounts to root on its device.</label></p>`
     : html`<p>It asks for access to its device, which only an administrator can give.</p>`)}
+      ${isAdmin && checked?.shared_later?.length > 0 && html`<p><label><input type="checkbox" checked=${Boolean(given.useShared)}
+        onChange=${(event) => { edit({ privileged: given.privileged, useShared: event.target.checked }); checkIt(false); }} />
+        Stop the app, copy its data into ${checked.shared_later.join(", ")} and use that from now on (--use-shared)</label></p>`}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
       ${checked?.plan && html`<div class="tools">

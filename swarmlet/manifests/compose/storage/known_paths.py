@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Collection, Iterable, Iterator
 
 from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import ComposeFacts
@@ -12,7 +11,9 @@ from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.states import FINISHED
+from swarmlet.model.views import WorkloadView
 from swarmlet.model.volume_paths import name_of
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -25,6 +26,7 @@ class KnownPaths:
         self.in_place, self._uses_shared = options.in_place, options.use_shared or options.adopt
         self.kind, self.access, self.trouble = local.kind, local.access, local.trouble
         self.left_out = local.left_out
+        self._workloads: dict[str, list[WorkloadView]] = {}
         self.whole, self.real, self.spellings = local.whole, local.real, local.spellings
 
     def lent_around(self, path: str) -> str:
@@ -37,11 +39,7 @@ class KnownPaths:
 
     def has_volume(self, app: str, volume: str) -> bool:
         """Return whether an application has a volume, whatever it began with."""
-        users = [
-            item
-            for item in self._facts.all_workloads
-            if item.spec.app == app and any(own.name == volume for own in item.spec.volumes)
-        ]
+        users = [item for item in self._of_app(app) if any(own.name == volume for own in item.spec.volumes)]
         if any(item.state not in FINISHED for item in users):  # its node may not have reported it yet
             return True
         names = {item.spec.name for item in users}
@@ -51,29 +49,30 @@ class KnownPaths:
 
     def was_file(self, app: str, volume: str) -> bool:
         """Return whether an application has a volume that holds one file."""
-        newest = sorted(self._facts.all_workloads, key=lambda item: item.state in FINISHED)
-        own = (
-            own for item in newest if item.spec.app == app for own in item.spec.volumes if own.name == volume
-        )
+        newest = sorted(self._of_app(app), key=lambda item: item.state in FINISHED)
+        own = (own for item in newest for own in item.spec.volumes if own.name == volume)
         return any(one.file for one in itertools.islice(own, 1)) and self.has_volume(app, volume)
 
     def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         """Return the shared folder that an application gets for a path from the root, if there is one."""
-        return None if self.kept_volume(app, path, name) else self._shared(path)
+        return None if self.keeps_volume(app, path, name) else self._shared(path)
 
-    def kept_volume(self, app: str, path: str, name: str = "") -> str:
-        """Return the volume that an application keeps for a folder that was shared later; else nothing."""
-        if self._uses_shared or not self._shared(path):
-            return ""
+    def keeps_volume(self, app: str, path: str, name: str = "") -> bool:
+        """Return whether an application goes on with a volume for a folder that was shared later."""
+        return not self._uses_shared and self.shared_later(app, path, name) is not None
+
+    def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:
+        """Return the volume that an application has used for a path, if that is a shared folder now."""
+        if self.adopts or (folder := self._shared(path)) is None:
+            return None
         names = {name_of(source) for source in (path, *self.spellings(path))}
         names = {name} if name and name not in names else names  # another path has its usual name
-        for _, volume in _own_volumes(self.deployed(app), names):
-            if self.has_volume(app, volume):
-                return volume
-        for spec, volume in _own_volumes((item.spec for item in self._facts.removed(app)), names):
-            if any((kept.workload, kept.name) == (spec.name, volume) for kept in self._facts.volumes):
-                return volume
-        return ""
+        for spec in self.deployed(app):
+            for volume in spec.volumes:
+                is_own = (volume.of or spec.name) == spec.name
+                if is_own and volume.name in names and self.has_volume(app, volume.name):
+                    return FolderCopy(spec.name, volume.name, folder.name, folder.path)
+        return None
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:
         """Return the names of the volumes that a service was last deployed with, by their paths in it."""
@@ -93,11 +92,16 @@ class KnownPaths:
         )
 
     def deployed(self, app: str) -> list[WorkloadSpec]:
-        """Return the newest workload of each service of an application, also a stopped one."""
-        items = sorted(
-            (one for one in self._facts.all_workloads if one.spec.app == app), key=lambda one: one.created_ms
-        )
+        """Return the newest workload of each service of an application, also a stopped or removed one."""
+        items = sorted(self._of_app(app), key=lambda one: one.created_ms)
         return list({item.spec.name: item.spec for item in items}.values())
+
+    def _of_app(self, app: str) -> list[WorkloadView]:
+        """Return all workloads of an application, with the removed ones that have left volumes."""
+        if app not in self._workloads:
+            listed = (item for item in self._facts.all_workloads if item.spec.app == app)
+            self._workloads[app] = [*listed, *self._facts.removed(app)]
+        return self._workloads[app]
 
     def _shared(self, path: str) -> LentPath | None:
         found = [folder for folder in self._facts.folders if folder.path == path]
@@ -113,9 +117,9 @@ class KnownPaths:
         if self.adopts:
             return True
         owners = {
-            spec.name
-            for spec in self._specs
-            if spec.app == app and any(own.name == volume and not own.initial for own in spec.volumes)
+            item.spec.name
+            for item in self._of_app(app)
+            if any(own.name == volume and not own.initial for own in item.spec.volumes)
         }
         return bool(owners) and any(
             kept.name == volume and kept.workload in owners for kept in self._facts.volumes
@@ -123,17 +127,5 @@ class KnownPaths:
 
     def volumes_of_others(self, app: str) -> set[str]:
         """Return the names of the volumes of all other applications."""
-        others = (spec for spec in self._specs if spec.app and spec.app != app)
+        others = (item.spec for item in self._facts.all_workloads if item.spec.app not in {"", app})
         return {volume.name for spec in others for volume in spec.volumes}
-
-    @property
-    def _specs(self) -> list[WorkloadSpec]:
-        return [item.spec for item in self._facts.all_workloads]
-
-
-def _own_volumes(specs: Iterable[WorkloadSpec], names: Collection[str]) -> Iterator[tuple[WorkloadSpec, str]]:
-    """Yield each volume with one of these names, with the workload that owns it."""
-    for spec in specs:
-        for volume in spec.volumes:
-            if volume.name in names and (volume.of or spec.name) == spec.name:
-                yield spec, volume.name

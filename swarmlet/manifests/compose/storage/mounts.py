@@ -10,6 +10,7 @@ from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import LocalPaths, PathKind
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.spec import Access, Listing
+from swarmlet.model.volumes import FolderCopy
 
 
 class LentPath(NamedTuple):
@@ -32,8 +33,12 @@ class Paths(LocalPaths, Protocol):
         """Return the shared folder that an application gets for a path from the root, if there is one."""
         ...
 
-    def kept_volume(self, app: str, path: str, name: str = "") -> str:
-        """Return the volume that an application keeps for a folder that was shared later; else nothing.
+    def keeps_volume(self, app: str, path: str, name: str = "") -> bool:
+        """Return whether an application goes on with a volume for a folder that was shared later."""
+        ...
+
+    def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:
+        """Return the volume that an application has used for a path, if that is a shared folder now.
 
         ``name`` is the volume name that the path has among those of the file.
         """
@@ -95,8 +100,11 @@ class NoPaths:
     def lent(self, app: str, path: str, name: str = "") -> LentPath | None:  # noqa: ARG002 - as above
         return None
 
-    def kept_volume(self, app: str, path: str, name: str = "") -> str:  # noqa: ARG002 - as above
-        return ""
+    def keeps_volume(self, app: str, path: str, name: str = "") -> bool:  # noqa: ARG002 - as above
+        return False
+
+    def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:  # noqa: ARG002 - as above
+        return None
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:  # noqa: ARG002 - as above
         return {}

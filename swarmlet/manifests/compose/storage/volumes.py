@@ -25,6 +25,7 @@ from swarmlet.model.folders import share_command, why_closed
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import MOST_VOLUMES
 
 #: Endings of names that files have, and folders do not.
@@ -47,14 +48,12 @@ _ARE_UNLENT: Final = (
     "begins as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
     "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
 )
-_SHARE: Final = "run  {command}  on its node, and deploy again, which says how to switch"
+_SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use-shared"
 _SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet share PATH  on its node"
 _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _KEEPS_VOLUME: Final = (
-    "keeps its volume with the data in it, although a node shares {paths} now. To bring the data along, run "
-    " {stop}  and  {backup}  and on the node, as root,  {unpack}  Stop other apps that use the folder first."
-    " A file that is replaced stays as NAME.~1~. Then, or to leave the data behind, switch by"
-    "  stratoswarm deploy --use-shared  (save a pasted app as compose.yaml for that)"
+    "keeps its volume with the data in it, although a node shares {paths} now. To copy the data there and"
+    " use the folder from then on, deploy with  --use-shared"
 )
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
@@ -73,6 +72,7 @@ class Placed(NamedTuple):
 
     ``named`` has the volumes of the whole project: all that have a source. ``spare`` has the faults of
     entries that hold no data of a service, each with whether the entry is a part of the device itself.
+    ``shared_later`` has the volumes that were used for paths that are shared folders now.
     """
 
     workloads: dict[str, Value]
@@ -80,6 +80,7 @@ class Placed(NamedTuple):
     faults: list[Fault]
     named: tuple[str, ...]
     spare: Mapping[Fault, bool]
+    shared_later: tuple[FolderCopy, ...]
 
 
 def placed(
@@ -99,7 +100,7 @@ def placed(
     }
     lost, faults = list[Fault](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
-    lost += _kept_volumes(mounts, _names(mounts, volumes, paths, app), paths, app)
+    later = _shared_later(mounts, _names(mounts, volumes, paths, app), paths, app, lost)
     as_written = {mount.source for own in mounts.values() for mount in own}
     mounts = in_one_spelling(mounts, volumes, paths, app, host_paths.is_of_system)
     as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
@@ -112,40 +113,23 @@ def placed(
     ]
     lost += [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
-    return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare)
+    return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare, later)
 
 
-def _kept_volumes(
-    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str
-) -> Iterator[Fault]:
-    """Yield a notice about the volumes that stay in the place of folders that were shared later."""
+def _shared_later(
+    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str, lost: list[Fault]
+) -> tuple[FolderCopy, ...]:
+    """Return the volumes whose folders were shared later; add a notice to ``lost`` if they stay in use."""
     absolute = (one for own in mounts.values() for one in own if one.is_path and not one.is_beside)
     first = {paths.whole(one.source): one for one in reversed([*absolute])}
-    kept = {
-        path: volume
+    later = {
+        path: found
         for path in sorted(first)
-        if (volume := paths.kept_volume(app, path, names[first[path].source]))
+        if (found := paths.shared_later(app, path, names[first[path].source]))
     }
-    if kept:
-        unpack = (_unpack_command(app, kept[path], path) for path in kept)
-        notice = _KEEPS_VOLUME.format(
-            paths=few([*kept], _NAMED),
-            stop=shlex.join(["stratoswarm", "stop", "--app", app]),
-            backup=shlex.join(["stratoswarm", "volume", "backup", app, f"{app}.tar"]),
-            unpack="  and  ".join(unpack),
-        )
-        yield first[min(kept)].where.fault(notice)
-
-
-def _unpack_command(app: str, volume: str, folder: str) -> str:
-    """Return the command that copies a volume from a backup; the folder gets the owner of the volume too.
-
-    It names no service, since the one that has the volume may get another name before the backup is made.
-    """
-    options = ["--numeric-owner", "--backup=numbered", "--wildcards", "--no-wildcards-match-slash"]
-    rename = f"--transform=s,^{app}/volumes/[^/]*/0/{volume},.,S"
-    tree = f"{app}/volumes/*/0/{volume}"
-    return shlex.join(["tar", "-xpf", f"{app}.tar", *options, "-C", folder, rename, tree])
+    if kept := [path for path in later if paths.keeps_volume(app, path, names[first[path].source])]:
+        lost.append(first[kept[0]].where.fault(_KEEPS_VOLUME.format(paths=few(kept, _NAMED))))
+    return tuple(dict.fromkeys(later.values()))
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
@@ -387,7 +371,7 @@ class _Placing:
         if not is_written and (closed := why_closed(path)):
             why = host_paths.ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
             self._refuse(mount, why, is_of_device=True)
-        elif self._paths.kept_volume(self._app, path, self._names[mount.source]):
+        elif self._paths.keeps_volume(self._app, path, self._names[mount.source]):
             return "volume"
         elif _FILE_NAME.search(path):
             self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")

@@ -11,11 +11,13 @@ from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.names import few
 from swarmlet.model.volumes import Key
+from swarmlet.transfer.copier_main import Merged
 from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
-from swarmlet.transfer.tree_reader import Item, directory_items
+from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items
 from swarmlet.transfer.tree_writer import OwnerError
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
@@ -100,6 +102,28 @@ class VolumeCopies:
             unfinished.pop_all()
         return copied
 
+    async def merge(self, folders: Mapping[str, str]) -> Merged:
+        """Copy volumes into folders of the node, given by the engine's name of each volume.
+
+        Raises:
+            SwarmletError: ``SWL-571``: the disk is full; ``SWL-576``: a file cannot be copied.
+        """
+        podman, mounts = (await self._engine.connect()).podman, list[Mount]()
+        for name, path in folders.items():
+            if (found := await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")) is None:
+                raise error(Code.TRANSFER_FAILED, detail=f"the container engine has no volume {name}")
+            mounts += (mount_to_read(found, podman=podman), Mount("bind", path))
+        pairs = [(number, number + 1) for number in range(0, len(mounts), 2)]
+        async with running_copier(self._engine, _copier_name(min(folders)), mounts, writes=True) as writer:
+            try:
+                return await in_thread(partial(writer.merge, pairs), writer.abort)
+            except OwnerError as owner:
+                raise _without_owner(few([*folders.values()], 3), owner) from None
+            except ChangedError as path:
+                raise error(Code.TRANSFER_FAILED, detail=f"{path} changed during the copy") from None
+            except OSError as failure:
+                raise unwritable(few([*folders.values()], 3), failure) from failure
+
     def _other_name(self, key: Key, current: str) -> str:
         return next(name for side in "ab" if (name := f"{self._volumes.name_of(key)}-{side}") != current)
 
@@ -159,7 +183,11 @@ def _write(writer: Copier, number: int, key: Key, tree: Incoming) -> tuple[str, 
     try:
         return writer.write(number, tree.items())
     except OwnerError as owner:
-        why = f"its files have the owner {owner}, for whom /etc/subuid of this node has no number"
-        raise error(Code.TRANSFER_FAILED, detail=f"{key[0]}/{key[2]}: {why}") from None
+        raise _without_owner(f"{key[0]}/{key[2]}", owner) from None
     except OSError as failure:
         raise unwritable(f"the container engine's volume {key[0]}/{key[2]}", failure) from failure
+
+
+def _without_owner(place: str, owner: OwnerError) -> SwarmletError:
+    why = f"its files have the owner {owner}, for whom /etc/subuid of this node has no number"
+    return error(Code.TRANSFER_FAILED, detail=f"{place}: {why}")

@@ -1,0 +1,54 @@
+"""Switches an app from volumes to shared folders: stops it, lets its nodes copy the data, and deploys."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import deploy, folder_copies
+from swarmlet.coordinator.control.transfers import record, start_job
+from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.errors import invalid_request
+from swarmlet.link.stream_targets import FolderCopiesTarget, FoldersCopied
+from swarmlet.model.backups import TransferList
+from swarmlet.model.requests import DeployRequest
+
+
+async def begin(context: Context, request: DeployRequest) -> TransferList:
+    """Begin a deployment with copies, or raise its refusal before anything stops."""
+    if repeated := context.services.transfers.jobs.find(context.key):
+        return TransferList(items=(repeated.view,))
+    if request.dry_run or not request.copies:
+        raise invalid_request("this request copies nothing", "send it to  POST /v1/deployments")
+    plan = await deploy.planned(context, request)
+    await record(context, request.app, "deploy --use-shared")
+    names = {row.spec.name for row in oldest_first(context.services.cluster, request.app)}
+    work = partial(_switch, context, plan)
+    return start_job(context, f"the copy of the data of {request.app}", names, work)
+
+
+async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
+    """Copy and deploy while nothing of the app runs. After a failure it goes on with its volumes."""
+    steps, cluster, request = context.services.transfers.steps, context.services.cluster, plan.request
+    rows = oldest_first(cluster, request.app)
+    replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
+    job.report(f"{request.app} stops for the copy")
+    async with steps.holding(replicas, "its data is copied into shared folders"):
+        for node_uid, copies in plan.copies.items():
+            node = cluster.called(node_uid)
+            job.report(f"{node} copies the data")
+            copied = await steps.ask(node_uid, FolderCopiesTarget(tuple(copies)), FoldersCopied)
+            if copied.conflicts:
+                raise folder_copies.conflict_refusal(node, copied.conflicts)
+            job.warn(*(f"the copy lacks {loss}" for loss in copied.losses))
+            for copy in copies:
+                job.note(f"copied the volume {copy.volume} into {copy.host_path} on {node}")
+        view = await deploy.deploy(context, replace(request, found=tuple(plan.found)))
+        await steps.repeat_awaited(change.workload_id for change in view.items if change.workload_id)
+        await steps.begin_waiting(row.workload_id for row in rows if row.workload_id in cluster.workloads)
+    job.warn(*view.warnings)
+    job.view = replace(job.view, changes=view.items)
+    job.report("the folders are in use")
