@@ -45,6 +45,7 @@ _WORTH: dict[str, tuple[int, float]] = {
     "timed-out": (3, 2),
     "reset": (4, PATIENT),
     "closed": (4, PATIENT),
+    "proxy-failed": (5, 1),
     "silent": (6, 3),
     "protocol-version": (7, 1),
     "certificate-role": (8, 1),

@@ -55,7 +55,7 @@ def ending_of(reason: str, detail: str, address: str, *, in_use: bool = False) -
         in_use: Whether the connection may have been in use, and not only attempted.
     """
     detail = printable(detail, _SHOWN)
-    sentence = (_LOST if in_use else _UNREACHED).get(reason)
+    sentence = detail if reason == "proxy-failed" else (_LOST if in_use else _UNREACHED).get(reason)
     if sentence is not None:
         return Ending(Code.UNREACHABLE, {"address": address, "detail": sentence}, sentence)
     distrusted = _distrusted(reason, detail, address)

@@ -169,7 +169,7 @@ class Connection:
         self._frames: deque[Frame] = deque()
         self._waiting_bytes = 0
         self._has_carried = False
-        self._overflowed = False
+        self._cause: Closed | None = None
         self._blocked = False
         self._event_arrived = asyncio.Event()
         self._carried: dict[int, asyncio.Future[Carried]] = {}
@@ -315,6 +315,10 @@ class Connection:
         """Flush the queue and close the connection; an ended connection stays as it is."""
         self._engine.close(self.number, reason)
 
+    def explain_end(self, reason: str, detail: str) -> None:
+        """Give the coming end of the connection a reason that the native engine cannot know."""
+        self._cause = Closed(self.number, reason, detail)
+
     async def closed(self, timeout: float) -> Closed:  # noqa: ASYNC109
         """Wait for the end of the connection.
 
@@ -343,8 +347,7 @@ class Connection:
                 _settle(self._carried[event.stream], event)
                 return True  # nobody else waits for it
             case Closed():
-                detail = "more was sent than this side can take"
-                self._closed = Closed(event.conn, "protocol", detail) if self._overflowed else event
+                self._closed = self._cause or event
                 for ended in list(self._carried.values()):
                     _settle(ended, ConnectionClosedError(self._closed))
             case _:
@@ -358,8 +361,8 @@ class Connection:
         if len(self._frames) < MOST_WAITING and self._waiting_bytes < MOST_WAITING_BYTES:
             self._waiting_bytes += len(frame.payload)
             self._frames.append(frame)
-        elif not self._overflowed:
-            self._overflowed = True
+        elif self._cause is None:
+            self.explain_end("protocol", "more was sent than this side can take")
             self._engine.close(self.number, "protocol")
 
     async def _wait(self) -> None:

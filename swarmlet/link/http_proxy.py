@@ -9,9 +9,8 @@ import asyncio
 import binascii
 import contextlib
 import ipaddress
-import logging
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import unquote_to_bytes, urlsplit
@@ -19,8 +18,6 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from swarmlet._native import NativeError
 from swarmlet.link.splice import Splices
 from swarmlet.model.address import Address, is_loopback
-
-logger = logging.getLogger(__name__)
 
 #: Seconds that a proxy has to connect, and the most bytes of its answer.
 _PATIENCE_S: Final = 30.0
@@ -61,8 +58,8 @@ def _is_exempt(target: Address, entry: str) -> bool:
     return entry == "*" or f".{target.host.rstrip('.')}".endswith(f".{domain}")
 
 
-def open_tunnel(proxy: HttpProxy, target: Address) -> str:
-    """Return an address on loopback whose first connection leads to the target.
+def open_tunnel(proxy: HttpProxy, target: Address, on_failure: Callable[[str], None]) -> str:
+    """Return an address on loopback whose first connection leads to the target, or else tell why not.
 
     Raises:
         NativeError: ``address-unavailable``.
@@ -71,14 +68,16 @@ def open_tunnel(proxy: HttpProxy, target: Address) -> str:
         entrance = socket.create_server(("127.0.0.1", 0), backlog=1)
     except OSError as failure:
         raise NativeError("address-unavailable", str(failure)) from failure
-    task = asyncio.ensure_future(_carry(entrance, proxy, target))
+    task = asyncio.ensure_future(_carry(entrance, proxy, target, on_failure))
     _tunnels.add(task)
     task.add_done_callback(_tunnels.discard)
     task.add_done_callback(lambda _: entrance.close())
     return f"127.0.0.1:{entrance.getsockname()[1]}"
 
 
-async def _carry(entrance: socket.socket, proxy: HttpProxy, target: Address) -> None:
+async def _carry(
+    entrance: socket.socket, proxy: HttpProxy, target: Address, on_failure: Callable[[str], None]
+) -> None:
     loop, splices = asyncio.get_running_loop(), Splices()
     entrance.setblocking(False)  # noqa: FBT003 - the parameter has no name
     try:
@@ -89,10 +88,12 @@ async def _carry(entrance: socket.socket, proxy: HttpProxy, target: Address) -> 
                 await _ask(far, proxy, target)
                 near.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 ended = splices.join(near.fileno(), far.fileno())
-        await ended
     except (OSError, NativeError) as failure:
-        why = str(failure) or "it did not answer in time"
-        logger.warning("https_proxy did not connect", extra={"proxy": str(proxy.address), "why": why})
+        why = getattr(failure, "strerror", None) or str(failure) or "it did not answer in time"
+        on_failure(f"the proxy {proxy.address} did not connect: {why}")
+    else:
+        with contextlib.suppress(OSError, NativeError):  # the connection reports its own end
+            await ended
     finally:
         splices.close()
 

@@ -100,14 +100,17 @@ class Dialer(NamedTuple):
         if name != address and (proxy := self._proxy_for(name)):
             from swarmlet.link.http_proxy import open_tunnel  # noqa: PLC0415 - as above
 
-            address = open_tunnel(proxy, parse_address(name))
+            # The tunnel fails only after this method has returned.
+            address = open_tunnel(
+                proxy, parse_address(name), lambda why: connection.explain_end("proxy-failed", why)
+            )
         # An address with a zone names its interface itself.
         if self.config.bind_interface is not None and "%" not in address:
             source = source_of(addresses(self.config.bind_interface), address)
             if source is None:
                 detail = f"{self.config.bind_interface} has no address that leads there"
                 raise NativeError("address-unavailable", detail)
-        return self.link.dial(
+        connection = self.link.dial(
             address,
             tls,
             timeout_ms=int(timeout_s * 1000),
@@ -115,6 +118,7 @@ class Dialer(NamedTuple):
             unheard_ms=None if unheard_s is None else int(unheard_s * 1000),
             source=source,
         )
+        return connection
 
 
 def source_of(own: Iterable[str], target: str) -> str | None:

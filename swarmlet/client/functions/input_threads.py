@@ -6,8 +6,11 @@ import gc
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator, MappingView
+from pathlib import Path
 from types import FunctionType, GeneratorType, ModuleType
 from typing import Final
+
+from swarmlet.client.environment.plugins import is_in_sites
 
 _AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, deque, MappingView)
 #: The objects around an iterator among which a connection to SQLite is looked for.
@@ -48,4 +51,4 @@ def _is_own(value: object) -> bool:
     """Return whether a module or class is the program's own, so that its variables count."""
     module = sys.modules.get(value.__module__) if isinstance(value, type) else value
     name, file = (str(getattr(module, "__dict__", {}).get(key)) for key in ("__name__", "__file__"))
-    return name.partition(".")[0] not in sys.stdlib_module_names and "site-packages" not in file
+    return name.partition(".")[0] not in sys.stdlib_module_names and not is_in_sites(Path(file))

@@ -59,8 +59,8 @@ def test_a_device_joins_and_works_through_https_proxy_unless_no_proxy_names_the_
     )
     assert (exempt.process.wait(60) != 0, "CONNECT" in proxy.output) == (True, False)
     refused = home.device("refused", token=home.token(), host=office, HTTPS_PROXY=url.replace("ana", "bob"))
-    eventually(lambda: "status 407" in refused.output, "the answer of the proxy")
-    refused.kill()  # it would go on trying for a minute
+    assert refused.process.wait(60) != 0
+    assert "status 407" in refused.output.rpartition("error")[2]
     assert "p%40ss" not in refused.output
 
     home.device("office", token=home.token(), https_proxy=url)

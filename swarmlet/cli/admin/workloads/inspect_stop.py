@@ -16,7 +16,7 @@ from swarmlet.client.deploy import ports
 from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, usage_error
+from swarmlet.errors import Exit, NotFoundError, usage_error
 from swarmlet.model.brief_views import shown_state
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
@@ -163,7 +163,12 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 
 def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> None:
-    item = api.workloads.stop(name)
+    try:
+        item = api.workloads.stop(name)
+    except NotFoundError as unknown:
+        if any(one.spec.app == name for one in api.workloads.list().items):
+            unknown.fields["instead"] = f"{name} is an app; to stop all of it:  stratoswarm stop --app {name}"
+        raise
     if not args.no_wait and not wait.is_over(item):
         limit = item.spec.stop_grace_s + wait.PLACE_S
         item = wait_until(
