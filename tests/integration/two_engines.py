@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,7 +21,10 @@ from tests.integration.hostile import as_stranger
 def two_engines(
     directory: Path, of_right: dict[str, str] | None = None, **of_coordinator: str
 ) -> Iterator[Home]:
-    """Yield the cluster; both engines have a shell as its ``image``, and ``left`` is that agent."""
+    """Yield the cluster; both engines have a shell as its ``image``, and ``left`` is that agent.
+
+    ``on_right`` runs a command of ``swarmlet`` as the owner of that node.
+    """
     own.lacking("podman", "busybox", "catatonit", "nft", "newuidmap")
     with own.cell() as cell, shell_image() as image, home_in(directory) as home:
         podman, allow = own.podman(cell, rootless=True), "docker,exec,ports"
@@ -34,6 +38,9 @@ def two_engines(
         join = as_stranger([*home.of_devices.swarmlet, "join", *places], own.UID)
         settings = {"SWARM_NODE_NAME": "right", "SWARM_DOCKER_HOST": str(podman), **(of_right or {})}
         home.start(join, "right.log", home.behind_router("right"), **settings)
+        home.on_right = lambda *words: subprocess.run(
+            as_stranger([*home.of_devices.swarmlet, *words, *places[2:]], own.UID), check=False
+        )
         for name in ("left", "right"):
             home.wait_state(name, "ready")
         try:
