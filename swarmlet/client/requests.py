@@ -88,6 +88,7 @@ from swarmlet.model.spec import (
 from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.versions import RollbackRequest
 from swarmlet.model.views import Goal
+from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import Kind, OneOff, OnPartition, Resources, RestartPolicy
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
@@ -116,6 +117,7 @@ __all__ = [
     "FilesRequest",
     "Finding",
     "Folder",
+    "FolderCopy",
     "FolderRestoreRequest",
     "Goal",
     "GrantRequest",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterable
 
 from swarmlet.manifests.compose.storage.mounts import LentPath
 from swarmlet.manifests.facts import ComposeFacts
@@ -39,7 +40,10 @@ class KnownPaths:
 
     def has_volume(self, app: str, volume: str) -> bool:
         """Return whether an application has a volume, whatever it began with."""
-        users = [item for item in self._of_app(app) if any(own.name == volume for own in item.spec.volumes)]
+        return self._is_kept(volume, self._of_app(app))
+
+    def _is_kept(self, volume: str, workloads: Iterable[WorkloadView]) -> bool:
+        users = [item for item in workloads if any(own.name == volume for own in item.spec.volumes)]
         if any(item.state not in FINISHED for item in users):  # its node may not have reported it yet
             return True
         names = {item.spec.name for item in users}
@@ -67,10 +71,11 @@ class KnownPaths:
             return None
         names = {name_of(source) for source in (path, *self.spellings(path))}
         names = {name} if name and name not in names else names  # another path has its usual name
-        for spec in self.deployed(app):
+        workloads = [*self._of_app(app), *self._facts.removed(app)]
+        for spec in _newest(workloads):
             for volume in spec.volumes:
                 is_own = (volume.of or spec.name) == spec.name
-                if is_own and volume.name in names and self.has_volume(app, volume.name):
+                if is_own and volume.name in names and self._is_kept(volume.name, workloads):
                     return FolderCopy(spec.name, volume.name, folder.name, folder.path)
         return None
 
@@ -93,14 +98,13 @@ class KnownPaths:
 
     def deployed(self, app: str) -> list[WorkloadSpec]:
         """Return the newest workload of each service of an application, also a stopped or removed one."""
-        items = sorted(self._of_app(app), key=lambda one: one.created_ms)
-        return list({item.spec.name: item.spec for item in items}.values())
+        return _newest(self._of_app(app))
 
     def _of_app(self, app: str) -> list[WorkloadView]:
-        """Return all workloads of an application, with the removed ones that have left volumes."""
+        """Return all workloads of an application. Only without any are the nodes asked what it has left."""
         if app not in self._workloads:
-            listed = (item for item in self._facts.all_workloads if item.spec.app == app)
-            self._workloads[app] = [*listed, *self._facts.removed(app)]
+            listed = [item for item in self._facts.all_workloads if item.spec.app == app]
+            self._workloads[app] = listed or [*self._facts.removed(app)]
         return self._workloads[app]
 
     def _shared(self, path: str) -> LentPath | None:
@@ -129,3 +133,8 @@ class KnownPaths:
         """Return the names of the volumes of all other applications."""
         others = (item.spec for item in self._facts.all_workloads if item.spec.app not in {"", app})
         return {volume.name for spec in others for volume in spec.volumes}
+
+
+def _newest(workloads: Iterable[WorkloadView]) -> list[WorkloadSpec]:
+    items = sorted(workloads, key=lambda one: one.created_ms)
+    return list({item.spec.name: item.spec for item in items}.values())

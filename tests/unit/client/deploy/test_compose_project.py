@@ -33,7 +33,7 @@ class NothingLent(FakeApi):
     """A cluster without nodes."""
 
     def get(self, kind: type, path: str, **_: str) -> object:
-        assert path in {"/v1/folders", "/v1/nodes", "/v1/workloads"}
+        assert path in {"/v1/folders", "/v1/nodes", "/v1/volumes", "/v1/workloads"}
         return kind(items=())
 
 

@@ -21,8 +21,9 @@ from tests.fakes.api import FakeApi
 class Cluster(FakeApi):
     """A coordinator that knows of lent folders."""
 
-    def get(self, _kind: type, path: str) -> FolderList:
-        assert path == "/v1/folders"
+    def get(self, kind: type, path: str, **_: str) -> object:
+        if path != "/v1/folders":
+            return kind(items=())
         films = FolderView(name="films", path="/srv/films", read_only=True, nodes=("a",))
         writable = FolderView(name="movies", path="/srv/films", read_only=False, nodes=("b",))
         return FolderList(items=(films, writable))

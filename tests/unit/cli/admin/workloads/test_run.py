@@ -306,12 +306,17 @@ def test_one_that_is_not_there_keeps_no_other_from_being_stopped(capsys: pytest.
                 raise error("SWL-504", name="nosuch")
             return self.item
 
-    args, _ = parse(build(), ("stop", "nosuch", "lamp"))
-    item = msgspec.structs.replace(RUNNING, state=WorkloadState.STOPPED)
+        def get(self, kind: type[Any], _path: str, **_: str) -> Any:
+            return kind(items=(self.item,))
+
+    args, _ = parse(build(), ("stop", "nosuch", "nosuch-app", "lamp"))
+    spec = msgspec.structs.replace(RUNNING.spec, app="nosuch-app")
+    item = msgspec.structs.replace(RUNNING, state=WorkloadState.STOPPED, spec=spec)
     assert args.run(args, Picky(item), Renderer(color=False)) == Exit.NOT_FOUND
     printed = capsys.readouterr()
     assert printed.out == "lamp\n"
     assert "there is no workload nosuch" in printed.err
+    assert printed.err.count("stop --app") == printed.err.count("stop --app nosuch-app") == 1
 
 
 @pytest.mark.parametrize(

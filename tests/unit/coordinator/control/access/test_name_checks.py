@@ -32,7 +32,8 @@ PLAIN = {
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
-    "PastedFile": "text variables project privileged",  # its request is checked when it is sent
+    "FolderCopy": "host_path",
+    "PastedFile": "use_shared text variables project privileged",  # its request is checked when it is sent
     "PodNetwork": "services service_links as_before",
     "Service": "ports cluster_ip unready udp replica",
     "ServicePort": "port target name",
@@ -89,7 +90,7 @@ PLAIN = {
     "OneOff": "of app together terminal",
     "FilesRequest": "path into replica",
     "OutputsRequest": "path replica",
-    "DeployRequest": "workloads prune dry_run pull every timezone found compose idle privileged",
+    "DeployRequest": "copies workloads prune dry_run pull every timezone found compose idle privileged",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",
