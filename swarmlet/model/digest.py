@@ -34,13 +34,19 @@ def sha256(data: bytes | bytearray | memoryview = b"") -> Sha256:
     return digest
 
 
-def xxh128() -> Xxh128 | None:
-    """Return a new hash that finds damage many times faster than SHA-256; ``None`` without the extension."""
+@cache
+def _quick_implementation() -> type[Xxh128] | None:
     try:
         from swarmlet._native import Xxh128  # noqa: PLC0415 - as above
     except ImportError:
         return None
-    return Xxh128()
+    return Xxh128
+
+
+def xxh128() -> Xxh128 | None:
+    """Return a new hash that finds damage many times faster than SHA-256; ``None`` without the extension."""
+    kind = _quick_implementation()
+    return None if kind is None else kind()
 
 
 def sha256_hex(data: bytes) -> str:

@@ -10,19 +10,18 @@ from __future__ import annotations
 import bisect
 import enum
 import struct
-import zlib
 from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 
-from swarmlet.model.digest import sha256
+from swarmlet.model.digest import sha256, xxh128
 
 #: Bytes of a chunk; the last one of a file may be shorter.
 CHUNK: Final = 256 * 1024
 #: Bytes of a chunk's digest.
 DIGEST: Final = 16
-_LABEL: Final = b"\0crc"
+_LABEL: Final = b"\0xxh"
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -171,10 +170,18 @@ def pack_into(buffer: bytearray, message: Message) -> None:
 def label_of(place: str, data: bytes) -> bytes:
     """Return a name for the chunk at a place in a backup, which never changes.
 
-    It has the size of a digest, and ends with a CRC-32 against damage on the receiver's disk. That is ten
-    times as fast as SHA-256 on a processor without instructions for it, such as a Raspberry Pi 4's.
+    It has the size of a digest, and ends with a checksum against damage on the receiver's disk. That is
+    twenty times as fast as SHA-256 without CPU instructions for it. Without the extension it is the digest.
     """
-    return _LABEL + sha256(place.encode()).digest()[:8] + zlib.crc32(data).to_bytes(4)
+    check = _check_of(data)
+    return _LABEL + sha256(place.encode()).digest()[:8] + check if check else digest_of(data)
+
+
+def _check_of(data: bytes) -> bytes:
+    if (quick := xxh128()) is None:
+        return b""
+    quick.update(data)
+    return bytes.fromhex(quick.hexdigest())[:4]
 
 
 def is_label(name: bytes) -> bool:
@@ -184,7 +191,7 @@ def is_label(name: bytes) -> bool:
 
 def is_named(data: bytes, name: bytes) -> bool:
     """Return whether a chunk is the one with a digest or a label."""
-    return (is_label(name) and name.endswith(zlib.crc32(data).to_bytes(4))) or digest_of(data) == name
+    return (is_label(name) and name[-4:] == _check_of(data)) or digest_of(data) == name
 
 
 def digest_of(data: bytes) -> bytes:

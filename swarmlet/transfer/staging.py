@@ -24,6 +24,8 @@ from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_
 
 #: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
 _SEGMENT_BYTES: Final = 16 * 1024 * 1024
+#: Seconds within which a file of chunks has to arrive to be cheaper to send again than to keep on the disk.
+_QUICK_S: Final = 1.0
 #: Precedes each chunk: its digest and its length.
 _HEAD: Final = struct.Struct(f">{DIGEST}sI")
 _CHUNKS: Final = ".chunks"
@@ -123,6 +125,14 @@ class Staging:
         self._segments = sorted(int(name) for name in names if name.isdecimal())
         for segment in self._segments:
             self._index(segment)
+        #: The number of chunks in each segment that is cheap to send again, and in the open one.
+        self._cheap: dict[int, int] = {}
+        self._count = 0
+        #: When the open segment began; ``None`` if it has to stay anyway.
+        self._cheap_since: float | None = None
+        self._is_resumed = bool(self._segments)
+        #: Whether chunks were deleted while more arrived.
+        self.is_partial = False
 
     def _names(self) -> list[str]:
         return os.listdir(self.path if self._folder is None else self._folder)  # noqa: PTH208 - a descriptor
@@ -184,12 +194,33 @@ class Staging:
             return
         if self._writing is None or self._writing.tell() >= _SEGMENT_BYTES:
             self.close()
+            self._note_if_cheap()
             self._segments.append(self._segments[-1] + 1 if self._segments else 0)
             self._writing = self.create(f"{self._segments[-1]}{_CHUNKS}")
         self._places[digest] = self._segments[-1] << 32 | self._writing.tell()
         self._writing.writelines((_HEAD.pack(digest, len(data)), data))
         self.size += len(data)
+        self._count += 1
         self._is_restore = is_label(digest)
+        if not self._is_restore:  # it may be used again
+            self._cheap_since = None
+
+    def _note_if_cheap(self) -> None:
+        """Note whether the full segment came quickly.
+
+        The first one never counts. So a transfer that was interrupted knows that, and then keeps all.
+        """
+        now = time.monotonic()
+        if self._cheap_since is not None and now - self._cheap_since < _QUICK_S:
+            self._cheap[self._segments[-1]] = self._count
+        self._count = 0
+        self._cheap_since = now if self._segments and not self._is_resumed else None
+
+    def delete_if_cheap(self, segment: int, read: int) -> None:
+        """Delete a segment of a restore that came quickly, if the chunks that were read are all of it."""
+        if self._cheap.get(segment) == read:
+            self.is_partial = True
+            self.delete(f"{segment}{_CHUNKS}")
 
     def flush(self) -> None:
         """Let other threads read the chunks that were added."""
@@ -247,8 +278,8 @@ class Staging:
         return Contents(self, self._places, uses, frees=frees)
 
     def contents_so_far(self) -> Contents:
-        """Return a reader for the content of entries while more arrive; it deletes nothing."""
-        return Contents(self, self._places, Counter[int](), frees=False)
+        """Return a reader for the content of entries while more arrive; it deletes only cheap chunks."""
+        return _ContentsSoFar(self, self._places, Counter[int](), frees=False)
 
     def delete_chunks(self) -> None:
         """Delete all chunks."""
@@ -319,3 +350,14 @@ class Contents:
     def _free(self, segment: int) -> None:
         if self._frees and not self._uses[segment]:
             self._staged.delete(f"{segment}{_CHUNKS}")
+
+
+class _ContentsSoFar(Contents):
+    """Reads chunks while more arrive, and deletes cheap ones so that the disk need not write them twice."""
+
+    _last = 0
+
+    def _free(self, segment: int) -> None:
+        if segment != self._last:  # which is full by now, unless this is a chunk of zeros
+            self._staged.delete_if_cheap(self._last, -self._uses[self._last])
+            self._last = segment

@@ -1,7 +1,8 @@
 """Writes the volumes of a restore while they are received, and keeps them until they are put in place.
 
 The disk and the network then work at the same time, and an application hardly has to stop. The chunks stay
-until all have come, so an interrupted transfer goes on. If writing fails, it is done again from them.
+until all have come, so an interrupted transfer goes on, and writing that fails is done again from them. Only
+those that a fast network has brought go earlier: there the disk is what takes time.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ class WritingAhead:
             try:
                 return await self._task
             except (SwarmletError, OSError):
-                if self._is_read:
+                if self._is_read or self._staged.is_partial:
                     raise
                 return None
             finally:

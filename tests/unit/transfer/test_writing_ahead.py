@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
 import random
 import socket
@@ -126,6 +127,30 @@ async def test_files_are_written_before_the_last_has_come_and_a_cut_transfer_goe
     assert node.data == []
     await node.install()
     assert (contents(node.data[0]), node.leftovers()) == (contents(volume), [])
+
+
+@pytest.mark.parametrize("is_fast", [True, False])
+async def test_only_the_first_try_on_a_fast_network_deletes_chunks_after_their_use(
+    volume, tmp_path, monkeypatch, is_fast
+) -> None:
+    monkeypatch.setattr("swarmlet.transfer.staging._SEGMENT_BYTES", CHUNK)
+    monkeypatch.setattr("swarmlet.transfer.staging._QUICK_S", math.inf if is_fast else 0)
+    node, kept = Node(tmp_path / "node"), []
+
+    def cut(item: Item) -> None:
+        if item.entry.path == b"part-4":
+            eventually(lambda: [*node.directory.glob("volumes/transfers/restore.0/part-3")], "four files")
+            raise ConnectionError
+
+    for _ in range(2):
+        with pytest.raises(ConnectionError):
+            await node.receive(volume, cut)
+        async with node.transfers.serve(ReceiveTarget("other", ahead=RECEIVE.ahead)):  # waits for the writer
+            kept.append(len([*node.directory.glob("volumes/transfers/restore/*.chunks")]))
+    assert (kept[0] <= 8 if is_fast else kept[0] == 21, kept[1]) == (True, 21)
+    assert await node.receive(volume) == 2 * 5 * CHUNK
+    await node.install()
+    assert contents(node.data[0]) == contents(volume)
 
 
 async def test_a_restore_that_is_given_up_leaves_nothing_and_the_data_stays(volume, tmp_path) -> None:
