@@ -79,7 +79,7 @@ class SwarmCluster(Cluster):
         self._reporter, self._api = LogReporter(), (swarm or Swarm()).api
         self._owns_api = swarm is None
         certificate, key = _new_certificate()
-        request, nodes = worker_request(
+        request, nodes, _ = worker_request(
             self._api, _with_memory(fields, memory), as_lines(requirements), self._reporter, bokeh=dashboard
         )
         request = replace(

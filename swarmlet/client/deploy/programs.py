@@ -92,7 +92,7 @@ def with_script(  # noqa: PLR0913 - as packages()
             reporter.say(f"takes {len(needs.packages.requirements)} packages from {needs.packages.origin}")
             asked = asked._replace(packages=needs.packages.requirements, locked=needs.packages.locked)
     request = packages(api, request, asked, wheels, reporter)
-    warn_of_lacking(imported, modules_of(request.packages, wheels), request, reporter.warn)
+    warn_of_lacking(imported, modules_of(request.packages, wheels), request.files, reporter.warn)
     if send:
         wheels.bring(api)
         bring(api, local)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import functools
+import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib import metadata
-from typing import Final
+from typing import Any, Final
 
 from swarmlet.system.pip_commands import missing_extra
 
@@ -32,6 +33,8 @@ _DEVELOPMENT: Final = (
     "test",
     "typ",
 )
+#: The parsed descriptions by their texts.
+_descriptions: Final[dict[str, object]] = {}
 
 
 def providers(modules: Iterable[str]) -> list[str]:
@@ -113,9 +116,35 @@ def _parsed(line: str) -> Requirement | None:
 
 def _distribution(name: str) -> metadata.Distribution | None:
     try:
-        return metadata.distribution(name)
+        return _ParsedOnce(metadata.distribution(name))
     except (metadata.PackageNotFoundError, ValueError):
         return None
+
+
+class _ParsedOnce(metadata.Distribution):
+    """A distribution whose description is parsed only when it changes; that of pandas has 90 kB."""
+
+    def __init__(self, found: metadata.Distribution) -> None:
+        self._found = found
+
+    def read_text(self, filename: str) -> str | None:
+        return self._found.read_text(filename)
+
+    def locate_file(self, path: str | os.PathLike[str]) -> Any:
+        return self._found.locate_file(path)
+
+    @property
+    def files(self) -> list[metadata.PackagePath] | None:
+        return self._found.files
+
+    @functools.cached_property
+    def metadata(self) -> Any:
+        text = self.read_text("METADATA")
+        if text is None:
+            return self._found.metadata
+        if text not in _descriptions:
+            _descriptions[text] = self._found.metadata
+        return _descriptions[text]
 
 
 def _satisfying(wanted: Requirement) -> metadata.Distribution | None:
@@ -131,7 +160,8 @@ def _satisfying(wanted: Requirement) -> metadata.Distribution | None:
 def _pin(wanted: Requirement) -> str:
     """Return a requirement at its installed version, without a local part such as ``+cu121``."""
     extras = f"[{','.join(sorted(wanted.extras))}]" if wanted.extras else ""
-    pin = f"{canonicalize_name(wanted.name)}{extras}=={Version(metadata.version(wanted.name)).public}"
+    version = Version(_ParsedOnce(metadata.distribution(wanted.name)).version)
+    pin = f"{canonicalize_name(wanted.name)}{extras}=={version.public}"
     return f"{pin} ; {wanted.marker}" if wanted.marker else pin
 
 
@@ -139,7 +169,7 @@ def _dependencies(wanted: Requirement, loaded: Sequence[str]) -> Iterator[Requir
     """Yield the installed distributions that one needs on every Linux node."""
     if wanted.marker and not _applies(wanted, ""):
         return
-    found = metadata.distribution(wanted.name)
+    found = _ParsedOnce(metadata.distribution(wanted.name))
     optional = [
         one for one in found.metadata.get_all("Provides-Extra", []) if not one.startswith(_DEVELOPMENT)
     ]

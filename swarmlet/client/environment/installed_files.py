@@ -105,23 +105,35 @@ class Files:
             f"{wheel_files.normal_name(self._found.name).replace('-', '_')}-{self._found.version}-{tag}.whl"
         )
 
+    @property
+    def size(self) -> int:
+        """The bytes of its files."""
+        return sum(file.stat().st_size for file in self._present().values())
+
+    def _present(self) -> dict[str, Path]:
+        return {path: file for path in self._hashes if (file := Path(self._root, path)).is_file()}
+
     def pack(self, wheel: Path) -> None:
         """Write its wheel; the same files always give the same bytes."""
-        own = {path: Path(self._root, path) for path in self._hashes if Path(self._root, path).is_file()}
+        with zipfile.ZipFile(wheel, "w") as archive:
+            for path, data, is_program in self.contents():
+                entry = zipfile.ZipInfo(path)
+                entry.external_attr = (0o100755 if is_program else 0o100644) << 16
+                archive.writestr(entry, data, zipfile.ZIP_DEFLATED)
+
+    def contents(self) -> Iterator[tuple[str, bytes, bool]]:
+        """Yield the files of its wheel: the path and the bytes of each, and whether it is a program."""
+        own = self._present()
         described = next((path.partition("/")[0] for path in own if ".dist-info/METADATA" in path), "")
         texts = {} if described else plugins.description(self._found)
         folder = described or next(iter(texts)).partition("/")[0]
-        tags = "".join(f"Tag: {tag}\n" for tag in sorted(wheel_files.name_of(wheel.name).tags))
+        tags = "".join(f"Tag: {tag}\n" for tag in sorted(wheel_files.name_of(self.file_name()).tags))
         texts[f"{folder}/WHEEL"] = f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\n{tags}"
         paths = sorted({*own, *texts, f"{folder}/RECORD"})
         texts[f"{folder}/RECORD"] = "".join(f'"{path}",,\n' for path in paths)
-        with zipfile.ZipFile(wheel, "w") as archive:
-            for path in paths:
-                entry = zipfile.ZipInfo(path)
-                is_program = path in own and os.name == "posix" and own[path].stat().st_mode & 0o100
-                entry.external_attr = (0o100755 if is_program else 0o100644) << 16
-                data = texts[path].encode() if path in texts else own[path].read_bytes()
-                archive.writestr(entry, data, zipfile.ZIP_DEFLATED)
+        for path in paths:
+            is_program = path in own and os.name == "posix" and bool(own[path].stat().st_mode & 0o100)
+            yield path, texts[path].encode() if path in texts else own[path].read_bytes(), is_program
 
     def is_exactly(self, wheel: Path) -> bool:
         """Return whether it was installed from a wheel with these files, and no module was edited since."""

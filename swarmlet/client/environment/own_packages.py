@@ -53,9 +53,7 @@ class OwnPackages:
             if (files := self._of(line)) and files.is_pure and (wheel := self.wheel_of(line))
         }
         needs = {name: set() if is_locked else installed.needs(line) for name, line in lines.items()}
-        plain = {
-            name for name in wheels if needs[name] <= lines.keys() and not _depends_on_patch(lines[name])
-        }
+        plain = {name for name in wheels if needs[name] <= lines.keys() and not depends_on_patch(lines[name])}
         if not is_locked and (len(lines) < len(requirements) or not is_same_python):
             plain = set()
         pending = [*(lines.keys() - plain)]
@@ -121,6 +119,7 @@ class OwnPackages:
         return self._files[requirement]
 
 
-def _depends_on_patch(line: str) -> bool:
+def depends_on_patch(line: str) -> bool:
+    """Return whether an installed requirement may rule out some nodes with this minor version of Python."""
     found = installed.satisfying(line)
     return bool(found and _BY_PATCH.search(" ".join(found.metadata.get_all("Requires-Python", []))))

@@ -50,15 +50,19 @@ class Environment(NamedTuple):
 
     def covers(self, other: Environment) -> bool:
         """Return whether this environment has all that another one has, in the same versions."""
-        has_files = {file.request for file in other.files} <= {file.request for file in self.files}
-        return has_files and {*other.requirements} <= {*self.requirements}
+        return self.has_files_of(other) and {*other.requirements} <= {*self.requirements}
+
+    def has_files_of(self, other: Environment) -> bool:
+        """Return whether this environment has the own modules of another one, as they are there."""
+        return {file.request for file in other.files} <= {file.request for file in self.files}
 
 
 class Prepared(NamedTuple):
-    """A request whose files the cluster has, and the nodes that may run it."""
+    """A request whose files the cluster has, the nodes that may run it, and what its packages provide."""
 
     request: SubmitRequest
     nodes: tuple[InterpreterView, ...]
+    modules: frozenset[str] = frozenset()
 
 
 def environment_of(
@@ -135,7 +139,7 @@ def with_needs_of(
         version = str(fields.get("python_version", VERSION))
         return prepare(api, request, Environment(*packages, files, imported), reporter, version).request
     if not request.packages:
-        warn_of_lacking(imported, (), request, reporter.warn)
+        warn_of_lacking(imported, (), request.files, reporter.warn)
     for file in files:
         bring(api, file)
     return replace(request, files=(*request.files, *(file.request for file in files)))
@@ -168,8 +172,8 @@ def prepare(
         bring(api, file)
     asked = Requirements(environment.requirements, version, locked=environment.locked)
     choice = _with_installed(api, asked, nodes, reporter)
-    warn_of_lacking(environment.imported, choice.modules, request, reporter.warn)
-    return Prepared(replace(request, packages=choice.bundles), nodes)
+    warn_of_lacking(environment.imported, choice.modules, request.files, reporter.warn)
+    return Prepared(replace(request, packages=choice.bundles), nodes, choice.modules)
 
 
 def _with_installed(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -11,7 +11,7 @@ from swarmlet.client.environment.requirement_sources import Source
 from swarmlet.client.uploads import Local
 from swarmlet.manifests.deploy_file.requirements import MAIN
 from swarmlet.model.names import few
-from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.model.spec import File
 
 _NAMED: Final = 5
 
@@ -64,10 +64,10 @@ def needs_of(
 
 
 def warn_of_lacking(
-    imported: Collection[str], provided: Collection[str], request: SubmitRequest, warn: Callable[[str], None]
+    imported: Collection[str], provided: Collection[str], files: Iterable[File], warn: Callable[[str], None]
 ) -> None:
     """Warn of top-level modules that neither the packages nor the files of a workload have."""
-    in_files = {file.path.partition("/")[0].partition(".")[0] for file in request.files}
+    in_files = {file.path.partition("/")[0].partition(".")[0] for file in files}
     if lacking := sorted({*imported} - {*provided, *in_files}):
         names = few(lacking, _NAMED)
         warn(f"the nodes will lack {names}: the code imports that, and none of its requirements has it")

@@ -91,6 +91,10 @@ class Connection:
         wire.authenticate(self._stream, key, is_client=True)
         wire.receive(self._stream)
 
+    def add_packages(self, body: bytes) -> None:
+        """Send further packages, before the first session."""
+        wire.send(self._stream, Kind.PACKAGES, [body])
+
     def choose(
         self, session: Session, first: Iterable[Function], waiting: Collection[Session], *, is_json: bool
     ) -> bool:

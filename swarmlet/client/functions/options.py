@@ -52,7 +52,11 @@ class WorkerOptions(NamedTuple):
 
     def can_share(self, other: WorkerOptions) -> bool:
         """Return whether calls with other options may use the same workers."""
-        return self == other._replace(is_executor=self.is_executor)
+        return self.requirements == other.requirements and self.can_grow_to(other)
+
+    def can_grow_to(self, other: WorkerOptions) -> bool:
+        """Return whether they may, once these have further packages."""
+        return self == other._replace(is_executor=self.is_executor, requirements=self.requirements)
 
 
 def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods

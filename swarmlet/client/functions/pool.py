@@ -43,6 +43,8 @@ _WARN_S, _DEAF_S = 10.0, 120.0
 _REASON_S: Final = 3.0
 #: An initializer that has lost a worker this often ends the pool.
 _INITIALIZER_TRIES: Final = 3
+#: The most bytes of further packages for all workers together; more go to each node once, with new workers.
+_MOST_ADDED: Final = 32 * 10**6
 
 
 class Pool:
@@ -52,6 +54,7 @@ class Pool:
         options: What they were started with.
         environment: What they have.
         files: The files in their directories.
+        modules: The top-level modules of their packages.
         keepers: The executors that keep them.
         failure: Why the pool has closed, if not by being idle or by request.
     """
@@ -63,6 +66,8 @@ class Pool:
         self.options = options
         self.environment = environment
         self.files = prepared.request.files
+        self.modules = prepared.modules
+        self._added: tuple[bytes, ...] = ()
         self.keepers = set[object]()
         self.failure: Exception | None = None
         self.is_closed = False
@@ -121,10 +126,37 @@ class Pool:
             job.is_paused = is_paused
             self._changed.notify_all()
 
+    def extend(self, options: WorkerOptions, wanted: Environment) -> bool:
+        """Give idle workers the small packages that they lack of an environment; return whether they can.
+
+        They connect anew for it: libraries that they have imported may have missed those packages.
+        """
+        from swarmlet.client.functions.additions import addition  # noqa: PLC0415 - only packages need it
+
+        has_others = not {*self.environment.requirements} <= {*wanted.requirements}
+        if not self.options.can_grow_to(options) or (has_others and not self.options.can_share(options)):
+            return False
+        most = _MOST_ADDED // self._room - sum(map(len, self._added))
+        if self._is_used() or (more := addition(self.environment, self.modules, wanted, most)) is None:
+            return False
+        with self._changed:
+            if self._is_used() or self.is_closed:
+                return False
+            requirements = (*self.environment.requirements, *more.requirements)
+            self.environment = self.environment._replace(requirements=requirements)
+            self.options = self.options._replace(requirements=options.requirements)
+            self.modules |= more.modules
+            self._added, self._used = (*self._added, more.body), time.monotonic()
+            self._changed.notify_all()
+        return True
+
+    def _is_used(self) -> bool:
+        return bool(self._dispatcher.open or self.keepers)
+
     def close_if_idle(self, for_s: float = 0.0) -> None:
         """Stop the workers if they have had no calls for some seconds, and nobody keeps them."""
         with self._changed:
-            if self._dispatcher.open or self.keepers or time.monotonic() - self._used < for_s:
+            if self._is_used() or time.monotonic() - self._used < for_s:
                 return
             self.is_closed = True
         self.close()
@@ -257,9 +289,11 @@ class Pool:
         """Work over a connection until it ends; return how often in a row the initializer has lost it."""
         worker, is_initializing = Worker(replica.node), False
         with self._changed:
-            self._connections[worker] = connection
+            self._connections[worker], added = connection, self._added
         try:
-            while self._wait_for_calls(worker, connection):
+            for body in added:
+                connection.add_packages(body)
+            while self._wait_for_calls(worker, connection, added):
                 if self._choose(connection, worker.chunk[0].job) and self.options.initializer:
                     is_initializing = True
                     self._initialize(connection, worker, self.options.initializer)
@@ -298,11 +332,18 @@ class Pool:
             source = outcomes.Source(worker.node, session.notes.originals, self.options.is_json)
             self.close(outcomes.decode(kind, body, f"the initializer {initializer.name}", source).failure)
 
-    def _wait_for_calls(self, worker: Worker, connection: Connection) -> bool:
-        """Give a worker calls; false when the pool closes. One that is lost while idle costs no try."""
+    def _wait_for_calls(self, worker: Worker, connection: Connection, added: tuple[bytes, ...]) -> bool:
+        """Give a worker calls; false when the pool closes, or has more packages than were ``added`` to it.
+
+        A worker that is lost while it is idle costs no try.
+        """
         while True:
             with self._changed:
                 if self.is_closed:
+                    return False
+                if added is not self._added:
+                    self._dispatcher.lose(worker, has_begun=False)
+                    del self._connections[worker]
                     return False
                 if self._dispatcher.take(worker, time.monotonic()):
                     return True

@@ -10,6 +10,7 @@ from weakref import WeakKeyDictionary
 from swarmlet.client.api import Api
 from swarmlet.client.environment.imports import Loaded
 from swarmlet.client.environment.preparation import Environment, environment_of
+from swarmlet.client.environment.script_needs import warn_of_lacking
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickling import Function
@@ -43,11 +44,12 @@ class Pools:
         with self._lock:
             self._pools = [pool for pool in self._pools if not pool.is_closed]
             for pool in self._pools:
-                if (
-                    pool.options.can_share(options)
-                    and pool.environment.covers(environment)
-                    and files in {None, pool.files}
-                ):
+                is_alike = pool.options.can_share(options) and files in {None, pool.files}
+                if is_alike and pool.environment.covers(environment):
+                    return pool
+            for pool in reversed(self._pools) if environment.requirements and not prepared else ():
+                if pool.extend(options, environment):
+                    warn_of_lacking(environment.imported, pool.modules, pool.files, reporter.warn)
                     return pool
             prepared = prepared or worker_request(self.api, options, environment, Mode.SERVICE, reporter)
             pool = Pool(self.api, prepared, options, environment, calls)

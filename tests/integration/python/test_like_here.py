@@ -138,6 +138,53 @@ def test_installed_packages_run_though_the_index_has_others_of_their_names(
     assert "patched" in same_output(tmp_path, python)
 
 
+GROWING = """
+from swarmlet.client import Swarm
+def ask(name):
+    import subprocess, sys
+    from importlib.metadata import version
+    child = subprocess.check_output([sys.executable, "-c", f"import {name}; print({name}.WHO)"], text=True)
+    return __import__(name).WHO, child.strip(), version(name)
+with Swarm() as swarm:
+    names, before = [], {one.name for one in swarm.workloads()}
+    for name in ("first", "optional", "pure", "native"):
+        names.append(name)
+        answers = [*swarm.map(ask, [name, "first"], requirements=names, workers=1)]
+        print(*answers[0], answers[1][0], len({one.name for one in swarm.workloads()} - before))
+"""
+
+
+def test_idle_workers_get_a_further_pure_package_as_new_ones_would(tmp_path: Path, index: Path) -> None:
+    for name, more in (("first", ""), ("optional", ""), ("pure", "Requires-Dist: below\n"), ("below", "")):
+        wheel(tmp_path / "own", name, "own", more=more)
+    wheel(index, "native", "compiled", tag=NATIVE)
+    python = installed(
+        tmp_path,
+        "-f",
+        tmp_path / "own",
+        "-f",
+        index,
+        "--link-mode=copy",
+        "first",
+        "optional",
+        "pure",
+        "native",
+    )
+    sites = next(tmp_path.glob(".venv/lib/*/*"))
+    (sites / "first/__init__.py").write_text(
+        "try: from optional import WHO\nexcept ImportError: WHO = 'alone'"
+    )
+    (sites / "pure/__init__.py").write_text("from below import WHO")
+    write(tmp_path, {"main.py": GROWING})
+    done = run(tmp_path, "nodes", python)
+    assert done.stdout.splitlines() == [
+        "alone alone 1.0 alone 1",
+        "own own 1.0 own 1",
+        "own own 1.0 own 1",
+        "compiled compiled 1.0 own 2",
+    ], done.stderr
+
+
 def test_a_fork_for_another_machine_is_refused_by_name(tmp_path: Path, index: Path) -> None:
     sites = installed(tmp_path, wheel(tmp_path / "fork", "fast", "the fork", tag=NATIVE)).parents[1]
     (tags,) = sites.glob("lib/*/*/fast-1.0.dist-info/WHEEL")

@@ -17,7 +17,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import NoReturn, TypedDict
 
-from . import calls, surroundings, wire
+from . import calls, packages, surroundings, wire
 from .pieces import Pieces
 from .wire import Kind
 
@@ -87,6 +87,9 @@ def serve(connection: socket.socket) -> None:
     stream, pieces, processes, libraries = _Stream(connection), Pieces(), dict[int, _Process](), list[str]()
     while True:
         kind, body = wire.receive(stream)
+        if kind == Kind.PACKAGES:
+            packages.add(body)
+            continue
         if kind != Kind.SESSION:
             pieces.change(kind, body)
             continue

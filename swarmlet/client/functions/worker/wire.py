@@ -56,6 +56,7 @@ class Kind(enum.IntEnum):
     ERR = enum.auto()
     PING = enum.auto()
     DIED = enum.auto()  # the exit code of the process that called the function, negative for a signal
+    PACKAGES = enum.auto()  # before the first session: further packages (``packages.py``)
 
 
 class Form:
