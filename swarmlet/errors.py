@@ -822,7 +822,7 @@ class Code:
     PRIVILEGED_APP: Final = _entry(
         "SWL-554", RefusedError, Exit.REFUSED,
         "{name} has privileged access to its host, so only an administrator may deploy, change or enter it",
-        "nothing was changed", "ask an administrator; you can still restart it, stop it and read its logs",
+        "nothing was changed", "ask an administrator; while it runs, you can restart it, stop it and read its logs",
     )
     GPU_UNAVAILABLE: Final = _entry(
         "SWL-560", WorkError, Exit.FAILED,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -23,8 +23,10 @@ from swarmlet.model.backups import (
     RestoreRequest,
     TransferView,
 )
+from swarmlet.model.names import few
 from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.sizes import amount
+from swarmlet.model.views import WorkloadView
 
 if TYPE_CHECKING:
     from swarmlet.transfer.channel import Channel
@@ -134,6 +136,15 @@ def _cancel(api: Api, job: TransferView) -> bool:
     with contextlib.suppress(SwarmletError):
         return job.can_cancel and not api.volumes.cancel(job.id).items[0].ended
     return False
+
+
+def warn_of_folders(items: Iterable[WorkloadView], reporter: Reporter) -> None:
+    """Warn that the shared folders of workloads that move stay where they are."""
+    for item in items:
+        if paths := [one.host_path for one in item.spec.folders or () if one.host_path and not one.read_only]:
+            reporter.warn(
+                f"{few(paths, 3)} is not copied: on another node, {item.name} uses the folder there"
+            )
 
 
 def begin_move(api: Api, node: str, workload: str = "", replica: int | None = None) -> TransferView | None:

@@ -59,7 +59,7 @@ class Bundle(NamedTuple):
         compose_files: The files of a Compose project, with one that nobody named.
         included: The paths in the folder that gave variables, secrets or services.
         manifests: The objects of Kubernetes, which are stored with the requests.
-        shared_later: The volumes that the application has used for paths that are shared folders now.
+        shared_later: The volumes of the application whose place a shared folder would take.
     """
 
     format: Format

@@ -53,6 +53,7 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
         warnings.append("--env-file sets nothing: paste the lines of that file under Variables")
     if folder.mounted:
         warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
+    shared_later = tuple(dict.fromkeys(one.host_path for one in bundle.shared_later))
     if faults:
         needs_privileges = bundle.as_privileged is not None
         return TranslationView(
@@ -60,12 +61,17 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
             warnings=tuple(warnings),
             compose=compose,
             needs_privileges=needs_privileges,
+            shared_later=shared_later,
         )
-    copies = bundle.shared_later if pasted.use_shared else ()
+    copies = tuple(
+        one
+        for one in bundle.shared_later
+        if pasted.use_shared and one.host_path not in (pasted.no_copy or ())
+    )
     request = replace(bundle.requests[0], privileged=pasted.privileged or UNSET, copies=copies or UNSET)
     return TranslationView(
         request=with_kinds(request, lambda: facts.nodes),
-        shared_later=tuple(one.host_path for one in bundle.shared_later),
+        shared_later=shared_later,
         warnings=tuple(warnings),
         compose=compose,
         secrets=dict(bundle.secrets),

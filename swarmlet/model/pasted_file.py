@@ -7,7 +7,7 @@ import msgspec
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
-from swarmlet.model.spec import limits
+from swarmlet.model.spec import PathFromRoot, limits
 
 _Text = Annotated[str, limits(max_length=1024 * 1024, private=True)]
 
@@ -16,7 +16,7 @@ class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/deployments/translation``: a Compose file, a deploy file, manifests or ``docker run``.
 
     ``variables`` stands for the ``.env`` of a Compose file, and ``project`` for the name of its folder, or
-    for the namespace of manifests. ``privileged`` and ``use_shared`` are as in ``stratoswarm deploy``.
+    for the namespace of manifests. The other fields are options of ``stratoswarm deploy``.
     """
 
     text: _Text
@@ -24,6 +24,7 @@ class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
     project: Name = ""
     privileged: bool | msgspec.UnsetType = msgspec.UNSET
     use_shared: bool | msgspec.UnsetType = msgspec.UNSET
+    no_copy: Annotated[tuple[PathFromRoot, ...], limits(max_length=200)] | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""
@@ -50,7 +51,7 @@ class TranslationView(View, frozen=True, kw_only=True):
         secrets: The secrets to set before the request, by name.
         contents: The files to upload before the request, by digest.
         needs_privileges: Whether ``privileged`` would allow some of the faults.
-        shared_later: The paths for which the application has volumes, and that are shared folders now.
+        shared_later: The shared folders that would take the place of volumes of the application.
     """
 
     request: DeployRequest | None = None

@@ -77,6 +77,8 @@ def _find(folder: str, name: str) -> str:
     hint = (
         f"name one of {few([*backups], 10)}" if backups else "name another folder: this one has none at all"
     )
+    if name.endswith(".tar") and not BACKUP_NAME.fullmatch(name):
+        hint = f"only files with names like APP-20260131T040000Z.tar count; rename it, or {hint}"
     raise invalid_request(f"{folder} has no backup named {name[:100]}", hint)
 
 

@@ -17,6 +17,7 @@ from swarmlet.model import oci
 from swarmlet.model.backups import RestoreOptions, RestorePlan, RestoreRequest
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.in_place import why_not_copied
+from swarmlet.model.names import few
 from swarmlet.model.redeploy_request import differences_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.sizes import amount
@@ -90,6 +91,9 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     )
     if choice.is_copy:
         restore_choices.refuse_other_application(request, await target.running())
+    if (others := sizes.keys() - choice.trees.keys()) and not await _runs(target, request):
+        names = few(sorted({*map(short_name, others)}), 5)
+        target.warn(f"the app starts without the backup of {names}: empty, unless a node still has that data")
     on_nodes = _announce(target, plan, choice, sizes)
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
@@ -103,6 +107,11 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     if options.dry_run:
         return restored
     return restored._replace(changes=await target.finish(replace(request, nodes=plan.nodes), images))
+
+
+async def _runs(target: Target, request: RestoreRequest) -> bool:
+    app, names = request.deployment.app, {one.name for one in request.deployment.workloads}
+    return any(spec.app == app and spec.own_name in names for spec in await target.running())
 
 
 async def _planned(

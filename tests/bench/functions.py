@@ -28,8 +28,7 @@ _BARS = {
         "a map that needs one more small package beside pandas",
         "uv pip install",
         3,
-        "to its result; the first round starts a worker, later ones give it the package. uv has a warm cache,"
-        " and runs nothing",
+        "to its result; only the first round starts a worker. uv has a warm cache, and runs nothing",
     ),
 }
 

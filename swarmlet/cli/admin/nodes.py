@@ -398,6 +398,11 @@ def _move_volumes(node: str, api: Api, render: Renderer) -> None:
     """Move the work that has volumes on a node to other nodes, with its data."""
     from swarmlet.client import transfers  # noqa: PLC0415 - other commands on nodes need none of it
 
+    name, items = api.nodes.get(node).name, api.workloads.list().items
+    moving = (one for one in items if one.spec.mode is not Mode.DAEMON and one.spec.folders)
+    transfers.warn_of_folders(
+        (one for one in moving if any(replica.node == name for replica in one.assignments)), render
+    )
     if job := transfers.begin_move(api, node):
         render.say(transfers.follow(api, render, job).stage)
 

@@ -114,7 +114,7 @@ def plan(
     if options.use_shared:
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
 
-        request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy)
+        request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy, reporter)
     request, adoption = _for_coordinator(api, _with_host_access(api, request, options), reporter), None
     if warning := image_fetch.other_night(request, options):
         reporter.warn(warning)

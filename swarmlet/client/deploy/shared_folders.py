@@ -19,13 +19,18 @@ from swarmlet.model.volumes import FolderCopy
 
 
 def with_copies(
-    request: DeployRequest, later: Sequence[FolderCopy], no_copy: Collection[str]
+    request: DeployRequest, later: Sequence[FolderCopy], no_copy: Collection[str], reporter: Reporter
 ) -> DeployRequest:
     """Return a request that copies the volumes of all folders but some.
 
     Raises:
         SwarmletError: ``SWL-400``: one of these is no folder that the application would switch to.
     """
+    if not later:
+        reporter.warn(
+            "--use-shared has nothing to switch: no volume of the app stands where the file names a shared"
+            " folder by its absolute path"
+        )
     known, left_out = [one.host_path for one in later], {*map(posixpath.normpath, no_copy)}
     for path in sorted(left_out.difference(known)) if known else ():
         raise usage_error(f"no volume would be copied to {path[:200]}", f"name one of {few(known, 5)}")

@@ -17,9 +17,20 @@ async def listing(context: Context) -> FolderList:
         for lent in () if node.state in PAST else cluster.devices(node.node_uid):
             if lent.path:
                 nodes[lent.name, lent.path, bool(lent.read_only)].append(node.name)
+    apps: defaultdict[str, set[str]] = defaultdict(set)
+    for row in cluster.workloads.values() if nodes else ():
+        for folder in row.spec.folders or ():
+            if folder.host_path:
+                apps[folder.host_path].add(row.spec.app)
     return FolderList(
         items=tuple(
-            FolderView(name=name, path=path, read_only=read_only, nodes=tuple(sorted(on)))
+            FolderView(
+                name=name,
+                path=path,
+                read_only=read_only,
+                nodes=tuple(sorted(on)),
+                apps=tuple(sorted(apps[path])),
+            )
             for (name, path, read_only), on in sorted(nodes.items())
         )
     )

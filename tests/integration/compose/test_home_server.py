@@ -85,7 +85,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     tv, music = app("tv"), app("music")
     first = home.stratoswarm("deploy", tv)
     assert on_node(home, *printed(first.stderr, "swarmlet share")[1:]).returncode == 0
-    folder, switch = tmp_path / "srv/tv/config", printed(first.stderr, "stratoswarm deploy")[1:]
+    folder, switch = tmp_path / "srv/tv/config", ["deploy", *printed(first.stderr, "--use-shared")]
 
     kept = home.stratoswarm("deploy", tv)
     assert ("unchanged" in kept.stdout, "keeps its volume" in kept.stderr) == (True, True), kept.stderr
@@ -128,6 +128,45 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     why = f"and not {tmp_path}/srv/tv/config"
     eventually(lambda: why in home.stratoswarm("why", "tv").stdout, "tv waiting for its own folder")
     assert (tmp_path / "srv/music/config/log").read_text() == "music\n"
+
+
+def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
+    home: Home, image: str, tmp_path: Path
+) -> None:
+    def app(name: str, source: object) -> str:
+        usual = f'image: "{image}", command: [sh, -c, "{STAY}"], restart: always'
+        return project(home, "r", f"  {name}: {{{usual}, volumes: ['{source}:/data']}}")
+
+    def appended(name: str, word: str) -> str:
+        return home.stratoswarm_ok(
+            "exec", name, "--", "sh", "-c", f"echo {word} >> /data/db; xargs < /data/db"
+        )
+
+    moved, renamed = tmp_path / "srv/moved", tmp_path / "srv/renamed"
+    home.stratoswarm_ok("deploy", app("one", "./data"))
+    appended("one", "a")
+    (home.directory / "r/data").mkdir()
+    assert "earlier release" not in home.stratoswarm("deploy", app("one", "./data")).stderr
+    assert on_node(home, "share", str(moved)).returncode == 0
+    refused = home.stratoswarm("deploy", app("one", moved))
+    assert (refused.returncode, "would hide the volume data" in refused.stderr) == (2, True), refused.stderr
+    home.stratoswarm_ok("deploy", app("one", moved), "--use-shared")
+    assert appended("one", "b") == "a b\n"
+    assert f"wrote to the folder {moved}" in home.stratoswarm("update", "revert", "one").stderr
+    assert (
+        f"wrote to the folder {moved}" in home.stratoswarm("deploy", app("one", "./data"), "--dry-run").stderr
+    )
+    home.stratoswarm_ok("rm", "r", "--volumes", "--yes")
+
+    home.stratoswarm_ok("deploy", app("old", renamed))
+    appended("old", "a")
+    assert on_node(home, "share", str(renamed)).returncode == 0
+    home.stratoswarm_ok("deploy", app("new", renamed), "--use-shared")
+    appended("new", "b")
+    assert "keeps its volume" not in home.stratoswarm("deploy", app("new", renamed), "--prune").stderr
+    home.stratoswarm_ok("rm", "r")
+    home.stratoswarm_ok("deploy", app("newest", renamed))
+    assert appended("newest", "c") == "a b c\n"
 
 
 def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_path: Path) -> None:

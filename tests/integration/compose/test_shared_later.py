@@ -43,6 +43,8 @@ def test_the_data_is_copied_only_where_the_app_will_find_it(tmp_path: Path) -> N
         assert f"into {folder} on right" in home.deploy(app("node.hostname == right"), "--use-shared")
         assert inside(home, "tv", "echo more >> /config/note") == ""
         assert (folder / "note").read_text() == "kept\nmore\n"
+        assert f"left, right share {folder}" in home.deploy(app())
+        assert f"{folder} is not copied" in home.stratoswarm("nodes", "drain", "right", timeout_s=120).stderr
         home.stratoswarm_ok("stop", "--app", "tv")
 
 
@@ -71,7 +73,11 @@ def test_the_dashboard_copies_for_an_administrator_and_not_for_an_operator(
         assert world.swarmlet("share", str(folder), "--data-dir", str(tmp_path / "nas")).returncode == 0
         link = world.stratoswarm_ok("ui", "--link", "--quiet", "--role", "operator").strip()
         with Site(browser, link).tab() as tab:
-            expect(checked(tab).get_by_role("checkbox")).to_have_count(0)
+            checked(tab).get_by_label(f"copy its data into {folder}").click()
+            expect(tab.page.get_by_role("alert")).to_contain_text("only an administrator", timeout=30_000)
+            tab.errors.clear()  # the browser tells of each answer that is a refusal
+            tab.page.get_by_label(f"Use {folder} as it is").click()
+            expect(tab.page.get_by_text("and is not copied")).to_be_visible(timeout=30_000)
         with Dashboard(world, browser).tab() as tab:
             page = checked(tab)
             page.get_by_label(f"copy its data into {folder}").click()

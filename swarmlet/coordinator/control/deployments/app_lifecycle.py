@@ -25,7 +25,8 @@ async def start(context: Context, name: str) -> DeploymentView:
     rows = [row for row in newest.values() if not row.rollout.dropped]
     if not rows:
         raise invalid_request(
-            f"{name} was removed", "deploy its file again; it finds the volumes that it had"
+            f"{name} was removed",
+            "deploy its file again; it finds those of its volumes that were not deleted",
         )
     ended = {
         row.spec.own_name

@@ -94,7 +94,8 @@ def warnings(
 def _listing_warnings(cluster: ClusterState, request: SubmitRequest, diff: Difference) -> Iterator[str]:
     """Yield what a workload does without for lack of listings, or what changes with its first ones."""
     spec = diff.spec
-    lost = listed_paths(request) - listed_paths(spec)
+    empty = {from_root(one.path) for one in request.volumes if one.initial and not one.initial.most_files}
+    lost = listed_paths(request) - listed_paths(spec) - (empty if diff.change in _GOES_ON else set())
     asked = {volume.name: volume.listing for volume in request.volumes if volume.listing}
     lost.update(
         one.path for one in spec.volumes if one.listing and asked.get(one.name, one.listing) != one.listing

@@ -5,14 +5,11 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
-from swarmlet.coordinator.feasibility.facts import demand_of
-from swarmlet.coordinator.feasibility.filters import unmet
+from swarmlet.coordinator.control.deployments.folder_changes import possible_nodes, shares
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.backups import why_unreachable
-from swarmlet.coordinator.transfers.restore_plans import group_of
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.features import FOLDER_COPIES
-from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.volumes import FolderCopy
@@ -20,7 +17,7 @@ from swarmlet.model.workload import WorkloadSpec
 
 
 def by_node(
-    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], copies: Iterable[FolderCopy]
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], copies: Sequence[FolderCopy]
 ) -> dict[str, list[FolderCopy]]:
     """Return the copies by the uids of the nodes that make them; a volume that no node has is left out.
 
@@ -28,7 +25,15 @@ def by_node(
         SwarmletError: ``SWL-608``: one cannot be made, or the workloads might run without it.
     """
     found: dict[str, list[FolderCopy]] = {}
-    for copy in copies:
+    for index, copy in enumerate(copies):
+        if twin := next(
+            (one for one in copies[:index] if {one.key, one.host_path} & {copy.key, copy.host_path}), None
+        ):
+            detail = f"{twin.volume} would go to {twin.host_path}, and {copy.volume} to {copy.host_path}"
+            raise invalid_request(
+                f"each volume needs a folder of its own, but {detail}",
+                f"give each volume one folder. {_without([copy.host_path])}",
+            )
         if node := _node_of(cluster, app, copy):
             _refuse_node(cluster, app, copy, node)
             _refuse_other_nodes(cluster, specs, copy, node)
@@ -57,8 +62,9 @@ def _refuse_node(cluster: ClusterState, app: str, copy: FolderCopy, node: NodeRe
             f"{detail}: the agent on {node.name} is too old",
             f"stratoswarm nodes update {node.name}  {other_way}",
         )
-    if not _shares(cluster, node, copy):
-        sharing = next((one.name for one in cluster.nodes.values() if _shares(cluster, one, copy)), "NODE")
+    if not shares(cluster, node.node_uid, copy.host_path):
+        others = (one.name for uid, one in cluster.nodes.items() if shares(cluster, uid, copy.host_path))
+        sharing = next(others, "NODE")
         raise invalid_request(
             f"{detail}: it is on {node.name}, which does not share {copy.host_path}",
             f"move the app first, with  stratoswarm migrate {app} --to {sharing}  {other_way}",
@@ -69,24 +75,14 @@ def _refuse_other_nodes(
     cluster: ClusterState, specs: Sequence[WorkloadSpec], copy: FolderCopy, node: NodeRecord
 ) -> None:
     """Refuse workloads that may start on another node, whose folder has the same path and not the data."""
-    sharing = [one for one in cluster.nodes.values() if _shares(cluster, one, copy)]
     for spec in specs:
-        if all(folder.host_path != copy.host_path for folder in spec.folders or ()):
-            continue
-        group = group_of(specs, (spec.name, 0)).values()
-        constraints = tuple(constraint for one in group for constraint in demand_of(one).constraints)
-        others = [one.name for one in sharing if one is not node and not unmet(constraints, one)]
-        if others and not any(one.volumes for one in group):
+        is_user = any(folder.host_path == copy.host_path for folder in spec.folders or ())
+        if is_user and (others := {*possible_nodes(cluster, specs, spec, copy.host_path)} - {node.name}):
             raise invalid_request(
                 f"the data would be copied on {node.name}, but {spec.own_name} could also start on"
                 f" {few(sorted(others), 3)}, where {copy.host_path} is shared too",
                 f"give it the constraint  node.hostname == {node.name}  under deploy.placement.constraints",
             )
-
-
-def _shares(cluster: ClusterState, node: NodeRecord, copy: FolderCopy) -> bool:
-    shared = () if node.state in PAST else cluster.devices(node.node_uid)
-    return any((one.name, one.path) == (copy.folder, copy.host_path) for one in shared)
 
 
 def conflict_refusal(node: str, conflicts: Mapping[str, Sequence[str]]) -> SwarmletError:
@@ -96,8 +92,10 @@ def conflict_refusal(node: str, conflicts: Mapping[str, Sequence[str]]) -> Swarm
         for path, names in conflicts.items()
     )
     return invalid_request(
-        f"the copy would replace files on {node} that differ from those in the app's volume: {places}",
-        f"to keep the app's data, move those files out of the folder and deploy again. {_without(conflicts)}",
+        f"the copy would replace files on {node} that differ from those in the app's volume: {places}."
+        " The app goes on with its volume, and was restarted if it ran",
+        f"to go on with the files of the volume, move those files out of the folder and deploy again."
+        f" {_without(conflicts)}",
     )
 
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.control.deployments.folder_changes import ambiguous_folders, left_folders
 from swarmlet.coordinator.control.images.deployment_images import NEW
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.in_place import sources_of, why_not_copied
 from swarmlet.model.names import few
@@ -36,7 +38,7 @@ def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[Workl
 def host_warnings(
     cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
 ) -> Iterator[str]:
-    """Yield where a folder replaces a volume, ports open for IPv6, and privileges have no effect."""
+    """Yield where folders hide data, ports open for IPv6, and privileges have no effect."""
     rows = oldest_first(cluster, request.app) if request.app else ()  # also stopped ones
     earlier, copied = {row.spec.name: row for row in rows}, {one.key for one in request.copies or ()}
     for change, spec, row, _ in diffs:
@@ -48,6 +50,7 @@ def host_warnings(
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
+        yield from left_folders(before.spec, spec) if before and change in NEW else ()
         for volume in before.spec.volumes if before else ():
             key = key_of(spec, 0, volume)
             is_left = key not in copied and (row or cluster.homes.copies(key))
@@ -56,6 +59,7 @@ def host_warnings(
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
                     f" What it wrote there stays in the volume {volume.name}, and is not copied"
                 )
+    yield from ambiguous_folders(cluster, [diff.spec for diff in diffs if diff.change is not Change.REMOVE])
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
         allowing = [features for features in whole.features.values() if PRIVILEGED in features]

@@ -12,6 +12,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_privilege
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
 from swarmlet.coordinator.control.deployments.domain_claims import refuse_regained, refuse_taken
+from swarmlet.coordinator.control.deployments.folder_changes import refuse_going_back
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again
@@ -169,6 +170,8 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             refuse_in_place(context.access, [earlier])
             refuse_privileged(context, [earlier])
             _check_domains(context, row, earlier)
+            if rollout.phase is Phase.SETTLED:  # an update that fails may go back to its volume
+                refuse_going_back(row.spec, earlier)
             return step.rollout or rollout, step.version
         under_way = rollout.phase not in {Phase.SETTLED, Phase.PAUSED}
         if action is UpdateAction.PAUSE and under_way:

@@ -11,6 +11,7 @@ from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import old_pins
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
+from swarmlet.coordinator.control.deployments.folder_changes import refuse_going_back
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads import scaling
 from swarmlet.coordinator.control.workloads.submissions import lost_image
@@ -71,6 +72,7 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
         raise invalid_request(f"the files of {subject} are no longer kept", hint) from None
     spec = replace(await with_secrets(context.reader, record.spec), replicas=row.wanted)
     services.publishing.refuse_taken([spec])
+    refuse_going_back(row.spec, spec)
     old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])
     return await scaling.exchange(context, row, spec, record.env, context.intent(request))
 

@@ -77,9 +77,9 @@ async function eachPart(checked, act) {
 }
 
 /** Returns the translation of a file, with its changes or the cluster's refusal if it has no fault. */
-async function check({ text, variables, project, privileged, useShared }, prune) {
+async function check({ text, variables, project, privileged, useShared, noCopy }, prune) {
   const given = { text, variables, project: project.trim() || undefined, privileged: privileged || undefined };
-  const found = { ...await ask("POST", "/v1/deployments/translation", { ...given, use_shared: useShared || undefined }), given };
+  const found = { ...await ask("POST", "/v1/deployments/translation", { ...given, use_shared: useShared || undefined, no_copy: noCopy }), given };
   if (found.faults.length) return found;
   if (found.request) found.request.prune = prune;
   const tryOut = async ({ deployment }) => ask("POST", "/v1/deployments", { ...await asTrial(deployment, found.secrets), dry_run: true });
@@ -136,7 +136,7 @@ async function deploy(checked, tell, mayKeep) {
     }
     return answer;
   });
-  draft = { ...draft, of: null, privileged: false, useShared: false }; // the next Edit asks for the text again
+  draft = { ...draft, of: null, privileged: false, useShared: false, noCopy: undefined }; // the next Edit asks for the text again
   return { ...done, warnings };
 }
 
@@ -147,7 +147,7 @@ export function Deploy({ query }) {
   const [seen, setSeen] = useState({});
   const form = useRef(null);
   const turn = useRef(0); // an answer about an earlier text is dropped
-  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, privileged: false, useShared: false, ...changes }); setSeen({}); };
+  const edit = (changes) => { turn.current++; setGiven(draft = { ...draft, privileged: false, useShared: false, noCopy: undefined, ...changes }); setSeen({}); };
   const work = async (busy, act) => {
     const mine = ++turn.current;
     const show = (what) => mine === turn.current && setSeen(what);
@@ -177,6 +177,7 @@ export function Deploy({ query }) {
     name, value: given[name], readOnly: seen.busy?.startsWith("Check") === false, spellcheck: false, autocapitalize: "none",
     autocomplete: "off", onInput: (event) => edit({ [name]: event.target.value }),
   });
+  const choose = (choice) => { edit({ ...given, ...choice }); checkIt(false); };
   const { checked, done } = seen;
   const asksForHost = checked?.needs_privileges || checked?.failure?.code === "SWL-553" || (checked && given.privileged);
   return html`<div class="columns">
@@ -195,12 +196,10 @@ export function Deploy({ query }) {
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
       ${asksForHost && (isAdmin ? html`<p><label><input type="checkbox" checked=${Boolean(given.privileged)}
-        onChange=${(event) => { edit({ useShared: given.useShared, privileged: event.target.checked }); checkIt(false); }} />
+        onChange=${(event) => { choose({ privileged: event.target.checked }); }} />
         Give it the access that it asks for. This amounts to root on its device.</label></p>`
     : html`<p>It asks for access to its device, which only an administrator can give.</p>`)}
-      ${isAdmin && checked?.shared_later?.length > 0 && html`<p><label><input type="checkbox" checked=${Boolean(given.useShared)}
-        onChange=${(event) => { edit({ privileged: given.privileged, useShared: event.target.checked }); checkIt(false); }} />
-        Stop the app, copy its data into ${checked.shared_later.join(", ")} and use that from now on (--use-shared)</label></p>`}
+      ${checked?.shared_later?.length > 0 && html`<${SharedLater} paths=${checked.shared_later} given=${given} choose=${choose} />`}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
       ${checked?.plan && html`<div class="tools">
@@ -209,6 +208,16 @@ export function Deploy({ query }) {
           checked=${checked.request.prune} onChange=${(event) => checkIt(event.target.checked)} /> End what is not in the file</label>`}</div>`}
       ${done && html`<${Rollout} of=${done} /><${Warnings} list=${done.warnings} />`}
     </div></div>`;
+}
+
+/** The choices for shared folders that would take the place of volumes. */
+function SharedLater({ paths, given: { useShared, noCopy = [] }, choose }) {
+  const toggled = (path) => (noCopy.includes(path) ? noCopy.filter((one) => one !== path) : [...noCopy, path]);
+  return html`<p><label><input type="checkbox" checked=${Boolean(useShared)}
+      onChange=${(event) => choose({ useShared: event.target.checked, noCopy: undefined })} />
+      Stop the app, copy its data into ${paths.join(", ")} and use that from now on (--use-shared)</label></p>
+    ${useShared && paths.map((path) => html`<p><label><input type="checkbox" checked=${noCopy.includes(path)}
+      onChange=${() => choose({ noCopy: toggled(path) })} /> Use ${path} as it is, without the data of the volume (--no-copy)</label></p>`)}`;
 }
 
 /** Each fault has a button that selects its line. */

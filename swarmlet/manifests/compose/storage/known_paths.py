@@ -14,7 +14,7 @@ from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.volume_paths import name_of
-from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.volumes import FolderCopy, key_of
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -24,7 +24,7 @@ class KnownPaths:
     def __init__(self, local: LocalPaths, facts: ComposeFacts, options: LoadOptions) -> None:
         """Join both."""
         self._facts, self.adopts, self.listing = facts, options.adopt, local.listing
-        self.in_place, self._uses_shared = options.in_place, options.use_shared or options.adopt
+        self.in_place, self.uses_shared = options.in_place, options.use_shared or options.adopt
         self.kind, self.access, self.trouble = local.kind, local.access, local.trouble
         self.left_out = local.left_out
         self._workloads: dict[str, list[WorkloadView]] = {}
@@ -63,12 +63,14 @@ class KnownPaths:
 
     def keeps_volume(self, app: str, path: str, name: str = "") -> bool:
         """Return whether an application goes on with a volume for a folder that was shared later."""
-        return not self._uses_shared and self.shared_later(app, path, name) is not None
+        return not self.uses_shared and self.shared_later(app, path, name) is not None
 
     def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:
         """Return the volume that an application has used for a path, if that is a shared folder now."""
         if self.adopts or (folder := self._shared(path)) is None:
             return None
+        if any(app in one.apps for one in self._facts.folders if one.path == folder.path):
+            return None  # it has switched, and the volume is outdated
         names = {name_of(source) for source in (path, *self.spellings(path))}
         names = {name} if name and name not in names else names  # another path has its usual name
         workloads = [*self._of_app(app), *self._facts.removed(app)]
@@ -79,9 +81,25 @@ class KnownPaths:
                     return FolderCopy(spec.name, volume.name, folder.name, folder.path)
         return None
 
+    def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:
+        """Return the volume that a service has written to at a place, if a shared folder would hide it."""
+        if self.adopts or (folder := self._shared(path)) is None:
+            return None
+        for spec in self._of_service(app, service):
+            for volume in spec.volumes:
+                is_there = from_root(volume.path) == from_root(target) and not (
+                    volume.read_only or volume.file
+                )
+                if is_there and self.has_volume(app, volume.name):
+                    return FolderCopy(key_of(spec, 0, volume)[0], volume.name, folder.name, folder.path)
+        return None
+
+    def _of_service(self, app: str, service: str) -> list[WorkloadSpec]:
+        return [spec for spec in self.deployed(app) if spec.own_name == (to_node_name(service) or service)]
+
     def volumes_at(self, app: str, service: str) -> dict[str, str]:
         """Return the names of the volumes that a service was last deployed with, by their paths in it."""
-        own = (spec for spec in self.deployed(app) if spec.own_name == (to_node_name(service) or service))
+        own = self._of_service(app, service)
         return {from_root(volume.path): volume.name for spec in own for volume in spec.volumes}
 
     def was_shared(self, app: str, path: str, target: str) -> bool:

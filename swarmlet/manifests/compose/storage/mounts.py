@@ -28,6 +28,8 @@ class Paths(LocalPaths, Protocol):
     adopts: bool
     #: Whether the paths of the project are mounted where they are.
     in_place: bool
+    #: Whether shared folders take the place of volumes.
+    uses_shared: bool
 
     def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         """Return the shared folder that an application gets for a path from the root, if there is one."""
@@ -42,6 +44,10 @@ class Paths(LocalPaths, Protocol):
 
         ``name`` is the volume name that the path has among those of the file.
         """
+        ...
+
+    def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:
+        """Return the volume that a service has written to at a place, if a shared folder would hide it."""
         ...
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:
@@ -76,7 +82,7 @@ class Paths(LocalPaths, Protocol):
 class NoPaths:
     """A machine where nothing is there."""
 
-    adopts = in_place = False
+    adopts = in_place = uses_shared = False
 
     # ruff: noqa: D102 - as in ``Paths``
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
@@ -104,6 +110,9 @@ class NoPaths:
         return False
 
     def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:  # noqa: ARG002 - as above
+        return None
+
+    def replaced(self, app: str, service: str, target: str, path: str) -> None:  # noqa: ARG002 - as above
         return None
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:  # noqa: ARG002 - as above

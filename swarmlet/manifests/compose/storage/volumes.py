@@ -14,6 +14,7 @@ from msgspec.structs import asdict
 from swarmlet.manifests.compose.storage import host_paths
 from swarmlet.manifests.compose.storage.in_place import obstacles
 from swarmlet.manifests.compose.storage.mounts import LentPath, Mount, Paths, mount_of
+from swarmlet.manifests.compose.storage.shared_later import shared_later
 from swarmlet.manifests.compose.storage.sources import in_one_spelling
 from swarmlet.manifests.compose.storage.top_volumes import begun_empty, is_adopted, unshared
 from swarmlet.manifests.compose.storage.volumes_from import with_volumes_from
@@ -48,13 +49,11 @@ _ARE_UNLENT: Final = (
     "begins as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
     "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
 )
-_SHARE: Final = "run  {command}  on its node, and then  stratoswarm deploy --use-shared"
-_SHARE_WHOLE: Final = "write the whole path in place of ~, and run  swarmlet share PATH  on its node"
-_ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
-_KEEPS_VOLUME: Final = (
-    "keeps its volume with the data in it, although a node shares {paths} now. To copy the data there and"
-    " use the folder from then on, deploy with  --use-shared"
+_SHARE: Final = "run  {command}  on its node, and then deploy with  --use-shared"
+_SHARE_WHOLE: Final = (
+    "write the whole path in place of ~, run  swarmlet share PATH  on its node, and deploy with  --use-shared"
 )
+_ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
 _IS_UNMOUNTED: Final = "loses its owners and modes, and root can write to it: {why}"
@@ -72,7 +71,7 @@ class Placed(NamedTuple):
 
     ``named`` has the volumes of the whole project: all that have a source. ``spare`` has the faults of
     entries that hold no data of a service, each with whether the entry is a part of the device itself.
-    ``shared_later`` has the volumes that were used for paths that are shared folders now.
+    ``shared_later`` has the volumes whose place a shared folder would take.
     """
 
     workloads: dict[str, Value]
@@ -100,7 +99,8 @@ def placed(
     }
     lost, faults = list[Fault](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
-    later = _shared_later(mounts, _names(mounts, volumes, paths, app), paths, app, lost)
+    later = shared_later(mounts, _names(mounts, volumes, paths, app), paths, app)
+    lost, faults = lost + later.notices, faults + later.faults
     as_written = {mount.source for own in mounts.values() for mount in own}
     mounts = in_one_spelling(mounts, volumes, paths, app, host_paths.is_of_system)
     as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
@@ -113,23 +113,9 @@ def placed(
     ]
     lost += [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
-    return Placed(changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare, later)
-
-
-def _shared_later(
-    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str, lost: list[Fault]
-) -> tuple[FolderCopy, ...]:
-    """Return the volumes whose folders were shared later; add a notice to ``lost`` if they stay in use."""
-    absolute = (one for own in mounts.values() for one in own if one.is_path and not one.is_beside)
-    first = {paths.whole(one.source): one for one in reversed([*absolute])}
-    later = {
-        path: found
-        for path in sorted(first)
-        if (found := paths.shared_later(app, path, names[first[path].source]))
-    }
-    if kept := [path for path in later if paths.keeps_volume(app, path, names[first[path].source])]:
-        lost.append(first[kept[0]].where.fault(_KEEPS_VOLUME.format(paths=few(kept, _NAMED))))
-    return tuple(dict.fromkeys(later.values()))
+    return Placed(
+        changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare, later.copies
+    )
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:

@@ -33,7 +33,8 @@ PLAIN = {
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
     "FolderCopy": "host_path",
-    "PastedFile": "use_shared text variables project privileged",  # its request is checked when it is sent
+    # Its request is checked when it is sent.
+    "PastedFile": "text variables project privileged use_shared no_copy",
     "PodNetwork": "services service_links as_before",
     "Service": "ports cluster_ip unready udp replica",
     "ServicePort": "port target name",
