@@ -8,7 +8,7 @@ import importlib.util
 import os
 import sys
 import warnings
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -142,16 +142,29 @@ def loaded_own() -> list[str]:
 
 
 class Loaded:
-    """The modules that the program has imported from some files and folders, to notice a reload."""
+    """The modules that the program has imported, to notice a reload and a change of its packages."""
 
-    def __init__(self, paths: Iterable[str]) -> None:
+    def __init__(self, paths: Iterable[str], packages: Collection[str] = ()) -> None:
+        """Watch the modules in some files and folders of its own, and the top-level ones of packages."""
         tops = {path.partition("/")[0].removesuffix(".py") for path in paths} - {_CLIENT}
         names = [name for name in [*sys.modules] if name.partition(".")[0] in tops] if tops else []
-        self._specs = {name: _spec_of(name) for name in names}
+        self._specs = {name: _spec_of(name) for name in (*names, *sys.modules.keys() & packages)}
+        watched = [path for path in sys.path if is_in_sites(Path(path))] if packages else []
+        if "IPython.extensions.autoreload" in sys.modules:  # it changes functions without an import
+            watched += filter(None, (getattr(self._specs[name], "origin", None) for name in names))
+        self._times = {path: _time_of(path) for path in watched}
 
     def has_changed(self) -> bool:
-        """Return whether one of them was imported anew."""
-        return any(_spec_of(name) is not spec for name, spec in self._specs.items())
+        """Return whether one of them was imported anew, or a package was installed."""
+        is_reloaded = any(_spec_of(name) is not spec for name, spec in self._specs.items())
+        return is_reloaded or any(_time_of(path) != time for path, time in self._times.items())
+
+
+def _time_of(path: str) -> int:
+    try:
+        return os.stat(path).st_mtime_ns  # noqa: PTH116 - for each call of an executor
+    except OSError:
+        return 0
 
 
 def in_source(file: Path) -> Iterator[str]:

@@ -8,7 +8,7 @@ import functools
 import os
 import re
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from importlib import metadata
 from pathlib import Path
 from typing import IO, Final, NamedTuple
@@ -61,25 +61,19 @@ class Files:
         return self.is_editable or (self.is_of_wheel and any(tag.endswith("-none-any") for tag in self.tags))
 
     @functools.cached_property
-    def _hashes(self) -> dict[str, str]:
+    def _hashes(self) -> Mapping[str, str]:
         """The recorded hash of each file that belongs into its wheel, by its path."""
-        rows = [row for row in csv.reader(self._record.splitlines()) if row]
-        rows = rows or [[file.as_posix()] for file in self._found.files or ()]
-        return {row[0]: "".join(row[1:2]) for row in rows if self._belongs(row[0])}
-
-    def _belongs(self, path: str) -> bool:
-        first, _, rest = path.partition("/")
-        if first.endswith(".dist-info"):
-            return rest not in _OF_INSTALLER
-        is_outside = first in {"", ".."} or first.endswith((":", ".egg-info"))
-        is_link = first.endswith(".pth") or first.startswith(("__editable__", "_editable"))
-        return not (is_outside or "__pycache__/" in path or (self.is_editable and is_link))
+        if self._record.strip():
+            return _recorded(self._record, is_editable=self.is_editable)
+        paths = (file.as_posix() for file in self._found.files or ())
+        return {path: "" for path in paths if _belongs(path, is_editable=self.is_editable)}
 
     def stamp(self) -> str:
         """Return a digest that changes when it is installed anew, or one of its modules is edited."""
         digest = sha256(f"{self._root} {self._found.version} {self._record}".encode(errors="replace"))
+        is_pure = self.is_pure
         for path in self._hashes:
-            if path.endswith(".py") or self.is_pure:
+            if is_pure or (path.endswith(".py") and "/tests/" not in path):
                 try:
                     status = os.stat(f"{self._root}/{path}")  # noqa: PTH116 - thousands of them
                 except OSError:
@@ -164,6 +158,21 @@ class Files:
                 else:
                     different.append(path)
         return Likeness(same, tuple(different))
+
+
+@functools.lru_cache(maxsize=512)
+def _recorded(record: str, *, is_editable: bool) -> Mapping[str, str]:
+    rows = (row for row in csv.reader(record.splitlines()) if row)
+    return {row[0]: "".join(row[1:2]) for row in rows if _belongs(row[0], is_editable=is_editable)}
+
+
+def _belongs(path: str, *, is_editable: bool) -> bool:
+    first, _, rest = path.partition("/")
+    if first.endswith(".dist-info"):
+        return rest not in _OF_INSTALLER
+    is_outside = first in {"", ".."} or first.endswith((":", ".egg-info"))
+    is_link = first.endswith(".pth") or first.startswith(("__editable__", "_editable"))
+    return not (is_outside or "__pycache__/" in path or (is_editable and is_link))
 
 
 def _installed_paths(archive: zipfile.ZipFile) -> Iterator[tuple[str, zipfile.ZipInfo]]:

@@ -6,6 +6,7 @@ import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -40,6 +41,7 @@ class Environment(NamedTuple):
         locked: Those of them that a lock names.
         files: Its own modules.
         imported: The other top-level modules that it imports in any case.
+        stamps: For each installed requirement, a digest that changes with its files.
     """
 
     requirements: tuple[str, ...]
@@ -47,14 +49,17 @@ class Environment(NamedTuple):
     locked: tuple[Locked, ...]
     files: tuple[Local, ...]
     imported: frozenset[str]
+    stamps: Mapping[str, str] = MappingProxyType({})
 
     def covers(self, other: Environment) -> bool:
         """Return whether this environment has all that another one has, in the same versions."""
         return self.has_files_of(other) and {*other.requirements} <= {*self.requirements}
 
     def has_files_of(self, other: Environment) -> bool:
-        """Return whether this environment has the own modules of another one, as they are there."""
-        return {file.request for file in other.files} <= {file.request for file in self.files}
+        """Return whether this environment has the own modules of another, and no other state of a package."""
+        has_own = {file.request for file in other.files} <= {file.request for file in self.files}
+        both = {*self.requirements} & {*other.requirements}
+        return has_own and all(self.stamps.get(line) == other.stamps.get(line) for line in both)
 
 
 class Prepared(NamedTuple):
@@ -86,7 +91,16 @@ def environment_of(
     if editable := _editable_modules(source.requirements) - needed.own.keys():
         needed = imports.resolve([*modules, *editable])._replace(sure=needed.sure)
     files = (*own_files.packed(needed.own, reporter.warn), *own_files.described(needed.descriptions))
-    return Environment(*source, files, needed.sure)
+    return Environment(*source, files, needed.sure, _stamps(source.requirements))
+
+
+def _stamps(requirements: Sequence[str]) -> dict[str, str]:
+    if not requirements:
+        return {}
+    from swarmlet.client.environment import installed, installed_files  # noqa: PLC0415 - only packages need it
+
+    found = {line: installed.satisfying(line) for line in requirements}
+    return {line: installed_files.Files(one).stamp() for line, one in found.items() if one is not None}
 
 
 def _editable_modules(requirements: Sequence[str]) -> set[str]:

@@ -81,9 +81,10 @@ def _with_imported(
     lines = tuple(one.line for one in locked)
     if not modules:
         return Source(lines, origin, locked)
-    from swarmlet.client.environment import installed  # noqa: PLC0415 - reading packages takes a while
+    from swarmlet.client.environment import installed, undeclared  # noqa: PLC0415 - reading packages is slow
 
-    imported, named = installed.providers(modules), {one.name for one in locked}
+    imported = installed.providers({*modules, *undeclared.imported_by(modules)})
+    named = {one.name for one in locked}
     for name in named.intersection(imported):
         own = [one for one in locked if one.name == name]
         if not any(installed.satisfying(one._replace(marker="").line) for one in own):

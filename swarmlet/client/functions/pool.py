@@ -143,7 +143,9 @@ class Pool:
             if self._is_used() or self.is_closed:
                 return False
             requirements = (*self.environment.requirements, *more.requirements)
-            self.environment = self.environment._replace(requirements=requirements)
+            self.environment = self.environment._replace(
+                requirements=requirements, stamps={**self.environment.stamps, **wanted.stamps}
+            )
             self.options = self.options._replace(requirements=options.requirements)
             self.modules |= more.modules
             self._added, self._used = (*self._added, more.body), time.monotonic()

@@ -154,7 +154,7 @@ class Submitter:
                 TERMINAL.progress("")
         self._modules, self._loaded = (
             frozenset(modules),
-            Loaded(one.request.path for one in environment.files),
+            Loaded((one.request.path for one in environment.files), pool.modules),
         )
         if pool is not self.pool:
             self._leave()

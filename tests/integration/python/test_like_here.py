@@ -185,6 +185,44 @@ def test_idle_workers_get_a_further_pure_package_as_new_ones_would(tmp_path: Pat
     ], done.stderr
 
 
+CHANGING = """
+import importlib, pathlib, subprocess, sys, types
+import acme, own
+from swarmlet.client import Swarm
+def ask(_):
+    return acme.WHO, own.who()
+def install(folder):
+    words = ["pip", "install", "-q", "--reinstall", "--no-index", "--link-mode=copy", "-f", folder, "acme"]
+    subprocess.run([{uv!r}, *words, "--python", sys.executable], check=True)
+def edit(file, text):
+    pathlib.Path(file).write_text(text)
+sys.modules["IPython.extensions.autoreload"] = types.ModuleType("autoreload")
+with Swarm() as swarm, swarm.executor(1) as pool:
+    by_hand = lambda: edit(acme.__file__, "WHO = 4")
+    for change in (int, lambda: install("again"), lambda: install("newer"), by_hand):
+        change()
+        importlib.reload(acme)
+        assert ask(0) == pool.submit(ask, 0).result() == next(swarm.map(ask, [0], workers=2))
+        print(acme.WHO)
+    edit("own.py", "def who(): return 'patched'")
+    own.who.__code__ = (lambda: "patched").__code__
+    print(pool.submit(ask, 0).result()[1])
+"""
+
+
+def test_packages_and_modules_that_change_while_a_program_runs_change_on_the_nodes(tmp_path: Path) -> None:
+    wheel(tmp_path / "again", "acme", "same version")
+    wheel(tmp_path / "newer", "acme", "newer", "2.0")
+    first = tmp_path / "first"
+    python = installed(
+        tmp_path, "--link-mode=copy", wheel(first, "acme", ""), wheel(first, "spare", "undeclared")
+    )
+    next(tmp_path.glob(".venv/lib/*/*/acme/__init__.py")).write_text("import spare\nWHO = spare.WHO")
+    write(tmp_path, {"main.py": CHANGING.format(uv=UV), "own.py": "def who(): return 1"})
+    done = run(tmp_path, "nodes", python)
+    assert done.stdout.splitlines() == ["undeclared", "same version", "newer", "4", "patched"], done.stderr
+
+
 def test_a_fork_for_another_machine_is_refused_by_name(tmp_path: Path, index: Path) -> None:
     sites = installed(tmp_path, wheel(tmp_path / "fork", "fast", "the fork", tag=NATIVE)).parents[1]
     (tags,) = sites.glob("lib/*/*/fast-1.0.dist-info/WHEEL")
