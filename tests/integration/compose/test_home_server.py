@@ -147,6 +147,7 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
     appended("one", "a")
     (home.directory / "r/data").mkdir()
     assert "earlier release" not in home.stratoswarm("deploy", app("one", "./data")).stderr
+    assert "volume data would be missing" in home.stratoswarm("deploy", app("one", moved)).stderr
     assert on_node(home, "share", str(moved)).returncode == 0
     refused = home.stratoswarm("deploy", app("one", moved))
     assert (refused.returncode, "would hide the volume data" in refused.stderr) == (2, True), refused.stderr
@@ -160,7 +161,11 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
 
     home.stratoswarm_ok("deploy", app("old", renamed))
     appended("old", "a")
+    without = Path(app("old", renamed), "compose.yaml")
+    without.write_text(without.read_text().replace(f"'{renamed}:/data'", ""))
+    home.stratoswarm_ok("deploy", str(without))
     assert on_node(home, "share", str(renamed)).returncode == 0
+    assert "would hide the volume" in home.stratoswarm("deploy", app("old", renamed)).stderr
     home.stratoswarm_ok("deploy", app("new", renamed), "--use-shared")
     appended("new", "b")
     assert "keeps its volume" not in home.stratoswarm("deploy", app("new", renamed), "--prune").stderr

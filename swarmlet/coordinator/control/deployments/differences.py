@@ -185,7 +185,7 @@ def left_volumes(before: WorkloadSpec, after: WorkloadSpec) -> tuple[str, ...]:
 
 def _volumes(before: WorkloadSpec, after: WorkloadSpec) -> str:
     if removed := left_volumes(before, after):
-        return f"volumes ({_few([*removed])} is no longer mounted, and is not deleted)"
+        return f"volumes (no longer mounted, and not deleted: {_few([*removed])})"
     changed = [volume for volume in after.volumes if volume not in before.volumes]
     is_files = changed and all(volume.file or volume.listing for volume in changed)
     return f"files {_few([volume.path.strip('/') for volume in changed])}" if is_files else "volumes"

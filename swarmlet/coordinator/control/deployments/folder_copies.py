@@ -43,7 +43,7 @@ def by_node(
 
 def _node_of(cluster: ClusterState, app: str, copy: FolderCopy) -> NodeRecord | None:
     """Return the node with the newest data of a volume."""
-    rows = [cluster.workloads[one] for one in cluster.homes.ids_of(copy.workload)]
+    rows = [cluster.workloads[one] for one in cluster.names.named(copy.workload)]
     if not any(row.spec.app == app for row in rows):
         raise invalid_request(f"{app} has no volume {copy.workload}/{copy.volume}", "deploy again")
     if copies := cluster.homes.copies(copy.key):
@@ -93,7 +93,7 @@ def conflict_refusal(node: str, conflicts: Mapping[str, Sequence[str]]) -> Swarm
     )
     return invalid_request(
         f"the copy would replace files on {node} that differ from those in the app's volume: {places}."
-        " The app goes on with its volume, and was restarted if it ran",
+        " The app goes on with its volume, and starts again if it ran",
         f"to go on with the files of the volume, move those files out of the folder and deploy again."
         f" {_without(conflicts)}",
     )

@@ -67,12 +67,9 @@ class KnownPaths:
 
     def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:
         """Return the volume that an application has used for a path, if that is a shared folder now."""
-        if self.adopts or (folder := self._shared(path)) is None:
+        if (folder := self._unused(app, path)) is None:
             return None
-        if any(app in one.apps for one in self._facts.folders if one.path == folder.path):
-            return None  # it has switched, and the volume is outdated
-        names = {name_of(source) for source in (path, *self.spellings(path))}
-        names = {name} if name and name not in names else names  # another path has its usual name
+        names = self._volume_names(path, name)
         workloads = [*self._of_app(app), *self._facts.removed(app)]
         for spec in _newest(workloads):
             for volume in spec.volumes:
@@ -80,6 +77,28 @@ class KnownPaths:
                 if is_own and volume.name in names and self._is_kept(volume.name, workloads):
                     return FolderCopy(spec.name, volume.name, folder.name, folder.path)
         return None
+
+    def left_volume(self, app: str, path: str, name: str) -> FolderCopy | None:
+        """Return a volume that an application once had for a shared path, and does not mount now."""
+        if (folder := self._unused(app, path)) is None or not self._of_app(app):
+            return None
+        mounted = {volume.name for spec in self.deployed(app) for volume in spec.volumes}
+        names = self._volume_names(path, name) - mounted
+        left = (
+            one for one in self._facts.volumes if one.app == app and one.name in names and not one.replica
+        )
+        return next((FolderCopy(one.workload, one.name, folder.name, folder.path) for one in left), None)
+
+    def _unused(self, app: str, path: str) -> LentPath | None:
+        """Return the shared folder at a path, unless the application has switched to it."""
+        folder = None if self.adopts else self._shared(path)
+        is_used = folder and any(app in one.apps for one in self._facts.folders if one.path == folder.path)
+        return None if is_used else folder
+
+    def _volume_names(self, path: str, name: str) -> set[str]:
+        """Return the names that a volume for a path may have; it has ``name`` among those of the file."""
+        names = {name_of(source) for source in (path, *self.spellings(path))}
+        return {name} if name and name not in names else names  # another path has its usual name
 
     def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:
         """Return the volume that a service has written to at a place, if a shared folder would hide it."""

@@ -46,6 +46,10 @@ class Paths(LocalPaths, Protocol):
         """
         ...
 
+    def left_volume(self, app: str, path: str, name: str) -> FolderCopy | None:
+        """Return a volume that an application once had for a shared path, and does not mount now."""
+        ...
+
     def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:
         """Return the volume that a service has written to at a place, if a shared folder would hide it."""
         ...
@@ -110,6 +114,9 @@ class NoPaths:
         return False
 
     def shared_later(self, app: str, path: str, name: str = "") -> FolderCopy | None:  # noqa: ARG002 - as above
+        return None
+
+    def left_volume(self, app: str, path: str, name: str) -> None:  # noqa: ARG002 - as above
         return None
 
     def replaced(self, app: str, service: str, target: str, path: str) -> None:  # noqa: ARG002 - as above

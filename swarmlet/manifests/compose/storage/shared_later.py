@@ -15,7 +15,7 @@ _KEEPS_VOLUME: Final = (
     " use the folder from then on, deploy with  --use-shared"
 )
 _WOULD_HIDE: Final = (
-    "the folder {path} would hide the volume {volume}, which has the data of {service}. To copy that into the"
+    "the folder {path} would hide the volume {volume}, which has data of {service}. To copy that into the"
     " folder, deploy with  --use-shared  or, to leave it in the volume, with  --use-shared --no-copy {path}"
 )
 
@@ -34,15 +34,17 @@ def shared_later(
     """Return what becomes of such volumes; ``names`` has the volume name of each source.
 
     A volume stays in use as long as the file names the path that it was made for. Another path at its place
-    is refused.
+    is refused, and so is its own path after a time without it: the folder may have newer data by then.
     """
     copies, kept, faults = list[FolderCopy](), dict[str, Mount](), list[Fault]()
     for service, own in mounts.items():
         for mount in (one for one in own if one.is_path and not one.is_beside):
-            path = paths.whole(mount.source)
-            if copy := paths.shared_later(app, path, names[mount.source]):
+            path, name = paths.whole(mount.source), names[mount.source]
+            if copy := paths.shared_later(app, path, name):
                 kept.setdefault(path, mount)
-            elif copy := paths.replaced(app, service, mount.target, path):
+            elif copy := paths.replaced(app, service, mount.target, path) or paths.left_volume(
+                app, path, name
+            ):
                 why = _WOULD_HIDE.format(path=copy.host_path, volume=copy.volume, service=service)
                 faults.append(mount.where.fault(why))
             copies += [copy] if copy else []

@@ -176,7 +176,7 @@ class _Placing:
         self._written = {mount.source for mount in every if not mount.read_only}
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
         self._missing, self._unlent = list[_Told](), list[_Told]()
-        self._has_zone = False
+        self._has_zone, self._service = False, ""
         self._folders: list[_Folder] = []
         #: The first service that names a volume has it, and the others use that one.
         self._owners = {
@@ -190,7 +190,7 @@ class _Placing:
     def workload(self, name: str, fields: Value) -> Value:
         """Return the fields of a workload with its volumes and files."""
         content = dict(parts_of(fields))
-        self._has_zone = "TZ" in parts_of(content.get("env"))
+        self._has_zone, self._service = "TZ" in parts_of(content.get("env")), name
         entries = content.pop("volumes", content.pop("volumes_from", fields))
         volumes: list[Value] = []
         files: dict[str, Value] = {}
@@ -379,6 +379,9 @@ class _Placing:
         """Return why a new volume in place of a folder would lack data that its service expects."""
         if self._paths.has_volume(self._app, self._names[mount.source]):
             return ""
+        before = self._paths.volumes_at(self._app, self._service).get(from_root(mount.target))
+        if before and before not in self._names.values() and self._paths.has_volume(self._app, before):
+            return f"no node shares {path}, and the data that is in the volume {before} would be missing"
         if around := self._paths.lent_around(path):
             return f"a node shares {around}, but not {path} itself, whose files would be missing"
         if self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY:

@@ -70,4 +70,4 @@ def test_a_paused_update_begins_anew_whatever_changes() -> None:
 def test_a_volume_with_another_name_is_told_as_what_it_leaves_behind() -> None:
     before = {**SERVICE, "volumes": (Volume("data", "data"),)}
     found = difference(before, {"volumes": (Volume("other", "data"),)})
-    assert found.detail == "volumes (data is no longer mounted, and is not deleted)"
+    assert found.detail == "volumes (no longer mounted, and not deleted: data)"
