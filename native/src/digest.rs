@@ -56,7 +56,11 @@ impl Xxh128 {
 }
 
 /// Passes the bytes of a buffer to `hash`, without the GIL if there are many.
-fn with_bytes(py: Python<'_>, data: &Bound<'_, PyAny>, hash: impl FnOnce(&[u8]) + Send) -> PyResult<()> {
+fn with_bytes(
+    py: Python<'_>,
+    data: &Bound<'_, PyAny>,
+    hash: impl FnOnce(&[u8]) + Send,
+) -> PyResult<()> {
     let copy; // another thread may change any other buffer meanwhile
     let bytes = if let Ok(bytes) = data.cast::<PyBytes>() {
         bytes.as_bytes()
