@@ -129,7 +129,10 @@ def test_a_node_removes_the_images_that_it_fetched_once_no_workload_needs_them(
     engine.pull(names[0])  # the owner's
 
     def present() -> str:
-        tags = {tag for image in engine.images() for tag in image["RepoTags"] or ()}
+        try:
+            tags = {tag for image in engine.images() for tag in image["RepoTags"] or ()}
+        except docker.errors.NotFound:  # Docker's list fails if an image is removed meanwhile
+            return "?"
         return "".join(name[-1] for name in names if name in tags)
 
     with one_node(world, engine):
