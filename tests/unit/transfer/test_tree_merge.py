@@ -39,7 +39,7 @@ def test_each_kind_of_difference_is_a_conflict(tmp_path: Path) -> None:
     assert [*conflicts(volume, folder)] == [b"a", b"b", b"c", b"d", b"e"]
 
 
-def test_no_folder_changes_if_one_copy_fails(tmp_path: Path) -> None:
+def test_no_host_changes_if_one_copy_fails(tmp_path: Path) -> None:
     first, second = tree(tmp_path / "first", {}), tree(tmp_path / "second", {})
     with pytest.raises(FileNotFoundError):
         merge([(tree(tmp_path / "volume", {"a": "1"}), first), (str(tmp_path / "gone"), second)])
@@ -48,7 +48,7 @@ def test_no_folder_changes_if_one_copy_fails(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root gives files away")
 @pytest.mark.parametrize(("owner", "files", "after"), [(70, {}, 70), (0, {}, 1000), (70, {"film": ""}, 1000)])
-def test_only_an_empty_folder_changes_its_owner_and_no_program_keeps_rights(
+def test_only_an_empty_host_changes_its_owner_and_no_program_keeps_rights(
     tmp_path: Path, owner: int, files: dict[str, str], after: int
 ) -> None:
     volume, folder = tree(tmp_path / "volume", {"su": ""}), tree(tmp_path / "folder", files)

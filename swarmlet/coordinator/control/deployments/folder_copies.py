@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
-from swarmlet.coordinator.control.deployments.folder_changes import possible_nodes, shares
+from swarmlet.coordinator.control.deployments.host_changes import possible_nodes, shares
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.errors import SwarmletError, invalid_request

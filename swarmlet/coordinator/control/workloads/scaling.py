@@ -12,7 +12,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_privilege
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
 from swarmlet.coordinator.control.deployments.domain_claims import refuse_regained, refuse_taken
-from swarmlet.coordinator.control.deployments.folder_changes import refuse_going_back
+from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again

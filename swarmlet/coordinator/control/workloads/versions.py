@@ -11,7 +11,7 @@ from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import old_pins
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
-from swarmlet.coordinator.control.deployments.folder_changes import refuse_going_back
+from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads import scaling
 from swarmlet.coordinator.control.workloads.submissions import lost_image
