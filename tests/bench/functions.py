@@ -28,7 +28,7 @@ _BARS = {
         "a map that needs one more small package beside pandas",
         "uv pip install",
         3,
-        "to its result; only the first round starts a worker. uv has a warm cache, and runs nothing",
+        "to its result, also where a worker has to start; uv has a warm cache, and runs nothing",
     ),
 }
 
