@@ -11,7 +11,7 @@ import http.client
 import select
 import socket
 from collections.abc import Iterable, Iterator, Sequence
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -45,6 +45,8 @@ _CALL_S: Final = 600.0
 _TO_READ: Final = ("DAC_OVERRIDE",)
 _TO_WRITE: Final = (*_TO_READ, "CHOWN", "FOWNER", "FSETID", "SETFCAP")
 _STDERR: Final = 2
+
+_Answer = TypeVar("_Answer")
 
 
 class Mount(NamedTuple):
@@ -109,10 +111,7 @@ class Copier:
     def examine(self, mount: int, path: bytes) -> Found:
         """Return the entry of a mount at a path."""
         self._send(packed(Examine(f"{_MOUNTS}/{mount}", path)))
-        message = receive(self._read)
-        if not isinstance(message, Examined):
-            raise message.exception() if isinstance(message, Raised) else self._ended()
-        return message.found
+        return self._expect(Examined).found
 
     def exchange(
         self, mount: int, path: bytes, old: Listed | None, new: Listed | None, data: Iterable[bytes]
@@ -127,8 +126,11 @@ class Copier:
     def merge(self, pairs: Iterable[tuple[int, int]]) -> Merged:
         """Copy mounts into others, as ``tree_merge.py`` does."""
         self._send(packed(Merge(tuple((f"{_MOUNTS}/{one}", f"{_MOUNTS}/{other}") for one, other in pairs))))
+        return self._expect(Merged)
+
+    def _expect(self, kind: type[_Answer]) -> _Answer:
         message = receive(self._read)
-        if not isinstance(message, Merged):
+        if not isinstance(message, kind):
             raise message.exception() if isinstance(message, Raised) else self._ended()
         return message
 

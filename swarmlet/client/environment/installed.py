@@ -116,7 +116,7 @@ def _parsed(line: str) -> Requirement | None:
 
 def _distribution(name: str) -> metadata.Distribution | None:
     try:
-        return _ParsedOnce(metadata.distribution(name))
+        return _ParsedOnce(name)
     except (metadata.PackageNotFoundError, ValueError):
         return None
 
@@ -124,8 +124,8 @@ def _distribution(name: str) -> metadata.Distribution | None:
 class _ParsedOnce(metadata.Distribution):
     """A distribution whose description is parsed only when it changes; that of pandas has 90 kB."""
 
-    def __init__(self, found: metadata.Distribution) -> None:
-        self._found = found
+    def __init__(self, name: str) -> None:
+        self._found = metadata.distribution(name)
 
     def read_text(self, filename: str) -> str | None:
         return self._found.read_text(filename)
@@ -160,7 +160,7 @@ def _satisfying(wanted: Requirement) -> metadata.Distribution | None:
 def _pin(wanted: Requirement) -> str:
     """Return a requirement at its installed version, without a local part such as ``+cu121``."""
     extras = f"[{','.join(sorted(wanted.extras))}]" if wanted.extras else ""
-    version = Version(_ParsedOnce(metadata.distribution(wanted.name)).version)
+    version = Version(_ParsedOnce(wanted.name).version)
     pin = f"{canonicalize_name(wanted.name)}{extras}=={version.public}"
     return f"{pin} ; {wanted.marker}" if wanted.marker else pin
 
@@ -169,7 +169,7 @@ def _dependencies(wanted: Requirement, loaded: Sequence[str]) -> Iterator[Requir
     """Yield the installed distributions that one needs on every Linux node."""
     if wanted.marker and not _applies(wanted, ""):
         return
-    found = _ParsedOnce(metadata.distribution(wanted.name))
+    found = _ParsedOnce(wanted.name)
     optional = [
         one for one in found.metadata.get_all("Provides-Extra", []) if not one.startswith(_DEVELOPMENT)
     ]
