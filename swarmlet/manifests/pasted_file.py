@@ -17,6 +17,7 @@ from swarmlet.manifests.kubernetes.detection import any_manifest
 from swarmlet.manifests.loader import load, load_file
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.pasted_folder import PastedFolder
+from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
@@ -41,7 +42,7 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     if any_manifest([data]):
         return _of_manifests(files, facts, pasted.project)
     options = LoadOptions(privileged=bool(pasted.privileged), use_shared=bool(pasted.use_shared))
-    bundle = load_file(files, {}, facts, options)
+    bundle = load_file(files, _environment(compose, pasted.variables), facts, options)
     faults = [*bundle.faults]
     faults += (
         needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
@@ -77,6 +78,13 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
         secrets=dict(bundle.secrets),
         contents=bundle.uploads.contents,
     )
+
+
+def _environment(compose: str, variables: str) -> dict[str, str]:
+    """Return the environment of a ``docker run``. Variables that only ``--env-file`` reads are no ``.env``."""
+    if "env_file" not in compose or "$" in compose:
+        return {}
+    return raw_variables(variables, {}) | {"COMPOSE_DISABLE_ENV_FILE": "true"}
 
 
 def _of_manifests(files: Files, facts: Facts, namespace: str) -> TranslationView:

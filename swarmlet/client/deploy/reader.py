@@ -134,8 +134,8 @@ def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
         rest = bundle.as_privileged
         command = _command(given, options._replace(privileged=True), rest.forbidden)
         way = (
-            "to give it this access, which amounts to root on its node, run  swarmlet privileged on  there,"
-            f" and then  {command}"
+            "to give it this access, which amounts to root on its node, run  swarmlet privileged on  there"
+            f" unless it is on, and then  {command}"
         )
         way = way if rest.is_all else f"correct the rest; {way}"
         return (

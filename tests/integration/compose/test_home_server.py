@@ -193,6 +193,19 @@ def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_p
     assert [[one.read_text() for one in path.iterdir()] for path in paths.values()] == [["a\n"], ["b\n"], []]
 
 
+def test_a_named_volume_is_not_taken_for_a_shared_folder_of_the_same_name(home: Home, image: str) -> None:
+    def app(*mounts: str) -> str:
+        service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: {["data:/db", *mounts]}'
+        return project(home, "n", f"  web: {{{service}}}\nvolumes: {{data: }}")
+
+    home.stratoswarm_ok("deploy", app())
+    folder = home.directory / "n/data"
+    assert on_node(home, "share", str(folder)).returncode == 0
+    home.stratoswarm_ok("deploy", app(f"{folder}:/files"))
+    home.stratoswarm_ok("exec", "web", "--", "touch", "/db/row", "/files/photo")
+    assert [one.name for one in folder.iterdir()] == ["photo"]
+
+
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(
     home: Home, image: str, engine: docker.APIClient, tmp_path: Path
 ) -> None:

@@ -195,5 +195,6 @@ def test_a_pasted_command_reads_its_env_file_as_docker_does_and_knows_that_it_ha
     text, variables = "docker run --env-file .env -v $HOME/c:/c web", 'A="q r"\nB=x # c\nC=pa$word\n'
     found = translate(PastedFile(text=text, variables=variables), EmptyCluster())
     assert found.request.workloads[0].env == {"A": '"q r"', "B": "x # c", "C": "pa$word"}
+    assert not any("$word" in one for one in found.warnings)
     assert any("the folder ~/c instead, write the whole path" in one for one in found.warnings)
     assert any("sets nothing" in one for one in translate(PastedFile(text=text), EmptyCluster()).warnings)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 from collections.abc import Iterable
 
@@ -29,6 +30,13 @@ class KnownPaths:
         self.left_out = local.left_out
         self._workloads: dict[str, list[WorkloadView]] = {}
         self.whole, self.real, self.spellings = local.whole, local.real, local.spellings
+        self._named = frozenset[str]()
+
+    def with_named(self, volumes: Iterable[str]) -> KnownPaths:
+        """Return the paths of a file that mounts these named volumes, which therefore stand for no path."""
+        paths = copy.copy(self)
+        paths._named = frozenset(volumes)  # noqa: SLF001 - a copy of this object
+        return paths
 
     def lent_around(self, path: str) -> str:
         """Return the path of a lent folder that holds a path from the root, or lies in it; else nothing."""
@@ -97,7 +105,7 @@ class KnownPaths:
 
     def _volume_names(self, path: str, name: str) -> set[str]:
         """Return the names that a volume for a path may have; it has ``name`` among those of the file."""
-        names = {name_of(source) for source in (path, *self.spellings(path))}
+        names = {name_of(source) for source in (path, *self.spellings(path))} - self._named
         return {name} if name and name not in names else names  # another path has its usual name
 
     def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:

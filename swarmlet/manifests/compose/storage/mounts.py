@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from swarmlet.manifests.document import Value
@@ -30,6 +30,10 @@ class Paths(LocalPaths, Protocol):
     in_place: bool
     #: Whether shared folders take the place of volumes.
     uses_shared: bool
+
+    def with_named(self, volumes: Iterable[str]) -> Paths:
+        """Return the paths of a file that mounts these named volumes, which therefore stand for no path."""
+        ...
 
     def lent(self, app: str, path: str, name: str = "") -> LentPath | None:
         """Return the shared folder that an application gets for a path from the root, if there is one."""
@@ -103,6 +107,9 @@ class NoPaths:
 
     def left_out(self, path: str) -> list[str]:  # noqa: ARG002 - as above
         return []
+
+    def with_named(self, volumes: Iterable[str]) -> NoPaths:  # noqa: ARG002 - as above
+        return self
 
     def whole(self, path: str) -> str:
         return path

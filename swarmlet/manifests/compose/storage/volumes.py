@@ -99,6 +99,7 @@ def placed(
     }
     lost, faults = list[Fault](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
+    paths = paths.with_named(name_of(one.source) for own in mounts.values() for one in own if not one.is_path)
     later = shared_later(mounts, _names(mounts, volumes, paths, app), paths, app)
     lost, faults = lost + later.notices, faults + later.faults
     as_written = {mount.source for own in mounts.values() for mount in own}
