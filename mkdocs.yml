@@ -21,60 +21,60 @@ nav:
       - What Swarmlet is: README.md
       - Contents: docs/index.md
       - Install: deploy/README.md
-      - Tutorial: docs/tutorial.md
+      - Tutorial: docs/start/tutorial.md
   - Concepts:
-      - Nodes: docs/nodes.md
-      - Workloads and applications: docs/workloads.md
-      - Placement: docs/placement.md
-      - Volumes: docs/data.md
-      - Low-data mode: docs/low-data.md
-      - Ports: docs/ports.md
-      - Names: docs/names.md
-      - Domains and HTTPS: docs/domains.md
+      - Nodes: docs/concepts/nodes.md
+      - Workloads and applications: docs/concepts/workloads.md
+      - Placement: docs/concepts/placement.md
+      - Volumes: docs/concepts/data.md
+      - Low-data mode: docs/concepts/low-data.md
+      - Ports: docs/concepts/ports.md
+      - Names: docs/concepts/names.md
+      - Domains and HTTPS: docs/concepts/domains.md
       - Security: SECURITY.md
   - Guides:
-      - Add devices: docs/joining.md
-      - Nodes in clouds: docs/clouds.md
-      - Compose: docs/compose.md
-      - Kubernetes: docs/kubectl.md
-      - Programs and scripts: docs/scripts.md
-      - Rollouts: docs/rollouts.md
-      - Images: docs/images.md
-      - Results of tasks: docs/results.md
-      - Schedules: docs/schedules.md
-      - Devices, folders and GPUs: docs/devices.md
-      - Privileged apps: docs/privileged.md
-      - Secrets: docs/secrets.md
-      - Output, exec and cp: docs/inspecting.md
-      - Application backups: docs/backups.md
-      - Off-site copies: docs/offsite.md
-      - Python library: docs/library.md
-      - Python functions: docs/functions.md
-      - Dask: docs/dask.md
+      - Add devices: docs/guides/joining.md
+      - Nodes in clouds: docs/guides/clouds.md
+      - Compose: docs/guides/compose.md
+      - Kubernetes: docs/guides/kubectl.md
+      - Programs and scripts: docs/guides/scripts.md
+      - Rollouts: docs/guides/rollouts.md
+      - Images: docs/guides/images.md
+      - Results of tasks: docs/guides/results.md
+      - Schedules: docs/guides/schedules.md
+      - Devices, folders and GPUs: docs/guides/devices.md
+      - Privileged apps: docs/guides/privileged.md
+      - Secrets: docs/guides/secrets.md
+      - Output, exec and cp: docs/guides/inspecting.md
+      - Application backups: docs/guides/backups.md
+      - Off-site copies: docs/guides/offsite.md
+      - Python library: docs/guides/library.md
+      - Python functions: docs/guides/functions.md
+      - Dask: docs/guides/dask.md
   - Operate:
-      - Users: docs/remote.md
-      - Several coordinators: docs/coordinators.md
-      - Dashboard: docs/dashboard.md
-      - Notifications: docs/notifications.md
+      - Users: docs/operate/remote.md
+      - Several coordinators: docs/operate/coordinators.md
+      - Dashboard: docs/operate/dashboard.md
+      - Notifications: docs/operate/notifications.md
       - Monitoring: deploy/prometheus/README.md
-      - Upgrades: docs/upgrade.md
-      - Cluster recovery: docs/recovery.md
-      - Clocks: docs/clocks.md
-      - Troubleshooting: docs/troubleshooting.md
+      - Upgrades: docs/operate/upgrade.md
+      - Cluster recovery: docs/operate/recovery.md
+      - Clocks: docs/operate/clocks.md
+      - Troubleshooting: docs/operate/troubleshooting.md
   - Reference:
-      - Commands: docs/commands.md
-      - Deploy file: docs/deploying.md
-      - Settings: docs/operations.md
-      - HTTP API: docs/api.md
+      - Commands: docs/reference/commands.md
+      - Deploy file: docs/reference/deploying.md
+      - Settings: docs/reference/operations.md
+      - HTTP API: docs/reference/api.md
       - OpenAPI: openapi.json
-      - Errors: docs/errors.md
-      - Limits: docs/limits.md
+      - Errors: docs/reference/errors.md
+      - Limits: docs/reference/limits.md
       - Changelog: CHANGELOG.md
   - Develop:
       - Architecture: ARCHITECTURE.md
       - Contributing: CONTRIBUTING.md
-      - Glossary: docs/glossary.md
-      - Protocol: docs/protocol.md
-      - Requirements: docs/requirements.md
+      - Glossary: docs/develop/glossary.md
+      - Protocol: docs/develop/protocol.md
+      - Requirements: docs/develop/requirements.md
       - Decisions: docs/adr/README.md
       - Benchmarks: docs/benchmarks.md

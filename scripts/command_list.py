@@ -1,4 +1,4 @@
-"""Lists every command of both programs for ``docs/commands.md``, from the parsers that read them."""
+"""Lists every command of both programs for ``docs/reference/commands.md``, from their parsers."""
 
 from __future__ import annotations
 

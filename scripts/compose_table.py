@@ -1,4 +1,4 @@
-"""Write the section of ``docs/compose.md`` about what differs from Docker Compose."""
+"""Write the section of ``docs/guides/compose.md`` about what differs from Docker Compose."""
 
 from __future__ import annotations
 

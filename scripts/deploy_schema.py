@@ -1,7 +1,7 @@
 """Makes the JSON Schema of the deploy file from the types and tables of its reader.
 
 The schema has the names, shapes and limits of fields, in their usual spelling. Faults between fields are left
-to ``stratoswarm deploy --dry-run``. The descriptions are the rows of ``docs/deploying.md``.
+to ``stratoswarm deploy --dry-run``. The descriptions are the rows of ``docs/reference/deploying.md``.
 """
 
 from __future__ import annotations

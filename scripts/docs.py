@@ -33,7 +33,7 @@ EXITS = {
 
 
 def errors() -> str:
-    """Return ``docs/errors.md``: one line for each entry of the catalogue."""
+    """Return ``docs/reference/errors.md``: one line for each entry of the catalogue."""
     lines = [
         "# Errors",
         "",
@@ -79,7 +79,7 @@ def needed(route: Route) -> str:
 
 
 def api() -> str:
-    """Return ``docs/api.md`` with the tables of today; the text between them is written by hand."""
+    """Return ``docs/reference/api.md`` with the tables of today; the text between them is written by hand."""
     routes = [
         " | ".join((
             f"| {route.method}", route.path, needed(route), ", ".join(sorted(route.query)),
@@ -89,7 +89,7 @@ def api() -> str:
     ]  # fmt: skip
     kinds = dict.fromkeys(route.body for route in ROUTES if route.body not in (None, Nothing))
     fields = [f"| {kind.__name__} | {' | '.join(row)} |" for kind in kinds for row in body.taken(kind)]
-    text = (ROOT / "docs/api.md").read_text()
+    text = (ROOT / "docs/reference/api.md").read_text()
     for head, rows in (("| method | path |", routes), ("| body | field |", fields)):
         before, _, rest = text.partition(head)
         titles, line, *lines = rest.split("\n")
@@ -108,13 +108,13 @@ def decisions() -> str:
 
 DOCUMENTS = {
     "docs/adr/README.md": decisions,
-    "docs/api.md": api,
-    "docs/commands.md": command_list.page,
-    "docs/compose.md": lambda: compose_table.page((ROOT / "docs/compose.md").read_text()),
-    "docs/deploy.schema.json": lambda: deploy_schema.text((ROOT / "docs/deploying.md").read_text()),
-    "docs/errors.md": errors,
-    "docs/kubectl.md": lambda: manifest_tables.page((ROOT / "docs/kubectl.md").read_text()),
-    "docs/operations.md": operations,
+    "docs/reference/api.md": api,
+    "docs/reference/commands.md": command_list.page,
+    "docs/guides/compose.md": lambda: compose_table.page((ROOT / "docs/guides/compose.md").read_text()),
+    "docs/deploy.schema.json": lambda: deploy_schema.text((ROOT / "docs/reference/deploying.md").read_text()),
+    "docs/reference/errors.md": errors,
+    "docs/guides/kubectl.md": lambda: manifest_tables.page((ROOT / "docs/guides/kubectl.md").read_text()),
+    "docs/reference/operations.md": operations,
     "deploy/swarmlet.service": lambda: recipes.AGENT_UNIT,
     "deploy/containers.conf": lambda: recipes.CONTAINERS_UNIT,
     "deploy/compose.yaml": lambda: recipes.COMPOSE,

@@ -120,7 +120,7 @@ check_commands() {
   for command in "$prefix"/bin/{stratoswarm,swarmlet}; do
     [ ! -e "$command" ] || [[ $(readlink "$command") = "$venv"[/-]* ]] ||
       fail "$command is another installation of Swarmlet" \
-        'update that one (docs/upgrade.md), or remove it first:  sudo stratoswarm down --uninstall'
+        'update that one (docs/operate/upgrade.md), or remove it first:  sudo stratoswarm down --uninstall'
   done
 }
 

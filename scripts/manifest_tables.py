@@ -1,4 +1,4 @@
-"""Make the last part of ``docs/kubectl.md`` from the tables of the mapping."""
+"""Make the last part of ``docs/guides/kubectl.md`` from the tables of the mapping."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def page(text: str) -> str:
     }
     lines = [
         "Made from `swarmlet/manifests/kubernetes/tables.py` by `make docs`, with the fields of a",
-        "[deploy file](deploying.md#the-file). Other kinds, fields and volumes are refused.",
+        "[deploy file](../reference/deploying.md#the-file). Other kinds, fields and volumes are refused.",
     ]
     for title, rows in parts.items():
         lines += ["", f"| {title} | here |", "|---|---|", *_lines(rows)]

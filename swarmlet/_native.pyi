@@ -307,7 +307,7 @@ def verify_batch(items: Sequence[tuple[bytes, bytes, bytes]]) -> bool:
     """Verify ``(key, message, signature)`` triples together; true only when all hold.
 
     For statements, never for admission: the owner of a key can make signatures with a component of small order
-    that hold here and not in :func:`verify` (``docs/protocol.md``).
+    that hold here and not in :func:`verify` (``docs/develop/protocol.md``).
     """
 
 # ---------------------------------------------------------------- frames (native/core/frame.rs)

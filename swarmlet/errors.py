@@ -16,7 +16,7 @@
 An error is raised by name: ``raise error(Code.TOKEN_EXPIRED, ago="2 h", at="2024-08-01 15:30 UTC")``. Its text has four
 parts: what failed and why, what stayed unchanged, the next command. Texts are lower case, have no final
 period and carry their values in fields. An exception never logs itself. The catalogue is also
-``docs/errors.md``; a test fails when an entry has no example.
+``docs/reference/errors.md``; a test fails when an entry has no example.
 """
 
 from __future__ import annotations
@@ -1561,7 +1561,7 @@ class Code:
         "SWL-747", WorkError, Exit.FAILED,
         "version {version} failed its trial on the coordinator {name}, and stays: {detail}",
         "no change was lost; no further coordinator and no node was asked",
-        "see its log on its machine; update to a corrected version, or go back by hand (docs/upgrade.md)",
+        "see its log on its machine; update to a corrected version, or go back by hand (docs/operate/upgrade.md)",
     )
     NO_RELEASE: Final = _entry(
         "SWL-748", UsageError, Exit.USAGE,

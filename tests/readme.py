@@ -11,7 +11,7 @@ README = (ROOT / "README.md").read_text()
 
 def commands() -> list[str]:
     """Return each line of the pages' blocks of shell, without its comment."""
-    text = README + (ROOT / "docs/joining.md").read_text()
+    text = README + (ROOT / "docs/guides/joining.md").read_text()
     blocks = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
     lines = (line.split("#")[0].strip() for block in blocks for line in block.splitlines())
     return [line for line in lines if line]

@@ -114,7 +114,9 @@ _NAMED = re.compile(rf'(?:\(|"""|# ---- )({_NUMBER}(?:(?:, | and | to ){_NUMBER}
 
 def test_every_requirement_that_is_named_is_explained() -> None:
     explained = set(
-        re.findall(r"^\| \*\*([A-Z]\d+)\*\* \|", (ROOT / "docs/requirements.md").read_text(), re.MULTILINE)
+        re.findall(
+            r"^\| \*\*([A-Z]\d+)\*\* \|", (ROOT / "docs/develop/requirements.md").read_text(), re.MULTILINE
+        )
     )
     sources = [
         path for folder in ("swarmlet", "native", "tests") for path in (ROOT / folder).rglob("*.[pr][ys]")

@@ -126,7 +126,7 @@ ExecStart={VENV}/bin/swarmlet join --token-file ${{CREDENTIALS_DIRECTORY}}/token
 # The agent reads the token until the device has joined. After that it starts without the file.
 LoadCredential=token:{TOKEN_FILE}
 SetCredential=token:there-is-none
-# Settings, one SWARM_NAME=value a line (docs/operations.md).
+# Settings, one SWARM_NAME=value a line (docs/reference/operations.md).
 EnvironmentFile=-/etc/swarmlet/swarmlet.env
 Environment=SWARM_DATA_DIR=%S/swarmlet
 # Workloads bring programs. Without this line systemd 257 mounts the directory noexec.
@@ -232,7 +232,7 @@ def _start(service: Service, settings: str, systemctl: str, note: str = "") -> s
         f"{heading(service)}{note}# To change this unit: {systemctl} edit {service.program}\n"
         f"{_AGENT if service.program == AGENT else _CLUSTER}"
         f"# A small device may be slow while it boots.\nTimeoutStartSec=300\nExecStart={command}\n"
-        f"# Settings, one NAME=value a line (docs/operations.md).\nEnvironmentFile={settings}\n"
+        f"# Settings, one NAME=value a line (docs/reference/operations.md).\nEnvironmentFile={settings}\n"
         f"Environment={KEPT}=1\n"
     )
 

@@ -1,4 +1,4 @@
-"""Uses a cluster from Python (``docs/library.md``); the command line is built on it.
+"""Uses a cluster from Python (``docs/guides/library.md``); the command line is built on it.
 
 The names in ``__all__`` here and in ``requests.py`` are public, and later versions keep them. All other
 modules are private.

@@ -1,4 +1,4 @@
-"""The methods of ``Swarm`` that call Python functions on the nodes (``docs/functions.md``)."""
+"""The methods of ``Swarm`` that call Python functions on the nodes (``docs/guides/functions.md``)."""
 
 from __future__ import annotations
 

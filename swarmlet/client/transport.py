@@ -423,6 +423,6 @@ def _refusal(body: bytes) -> SwarmletError:
 
     if refusal.code == Code.REQUEST_REFUSED and lacks_field(refusal.what):
         # Commands send only fields of their own version.
-        hint = "update the coordinator first (docs/upgrade.md), or leave out what needs that field"
+        hint = "update the coordinator first (docs/operate/upgrade.md), or leave out what needs that field"
         return error(refusal.code, **{**refusal.fields, "hint": hint})
     return error(refusal.code, **refusal.fields)

@@ -1,4 +1,4 @@
-"""Every setting of ``swarmlet``, once: the source of ``--help``, docs/operations.md and ``config show``.
+"""Every setting of ``swarmlet``, once: the source of ``--help``, the manual and ``config show``.
 
 A key documents its meaning, its unit and bounds, how to choose it and its relation to others. Its name is
 ``SWARM_`` and the field in capitals; in ``swarmlet.toml`` it is the field; on the command line it is

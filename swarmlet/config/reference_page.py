@@ -1,4 +1,4 @@
-"""docs/operations.md, made from the tables that the programs use. Pure: ``make docs`` writes the file."""
+"""docs/reference/operations.md, made from the tables that the programs use. Pure: ``make docs`` writes the file."""
 # ruff: noqa: E501 - rows of Markdown tables cannot be broken
 
 from __future__ import annotations
@@ -76,10 +76,10 @@ _PLACES = """\
 | 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
-| 80, 443 | TCP | the agent on the node of the proxy: visitors of [domains](domains.md#the-proxy) | after `stratoswarm domains on` |
-| one that you choose | TCP | the agent: [other nodes](names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there has names |
-| published ones | TCP, UDP | the agent: [clients of its replicas](ports.md#on-the-node-too) | with the permission `ports` |
-| free ones | TCP | the agent on loopback: [the names of processes](names.md#processes) | while such a process runs |
+| 80, 443 | TCP | the agent on the node of the proxy: visitors of [domains](../concepts/domains.md#the-proxy) | after `stratoswarm domains on` |
+| one that you choose | TCP | the agent: [other nodes](../concepts/names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there has names |
+| published ones | TCP, UDP | the agent: [clients of its replicas](../concepts/ports.md#on-the-node-too) | with the permission `ports` |
+| free ones | TCP | the agent on loopback: [the names of processes](../concepts/names.md#processes) | while such a process runs |
 
 If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).
 The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
@@ -150,7 +150,7 @@ an older agent restores it as a file of the volume |
 
 The agent starts as root to read the token file, to take over `/data` and to learn the group of the engine's socket. Then it changes to the user in
 `SWARM_RUN_AS` for good. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
-The agent keeps `NET_BIND_SERVICE` alone, for [published ports below 1024](ports.md#ports-below-1024).
+The agent keeps `NET_BIND_SERVICE` alone, for [published ports below 1024](../concepts/ports.md#ports-below-1024).
 If you start it with `--user 1234`, `/data` and the token file must belong to that user, and to use the engine's socket the container needs `--group-add`.
 The agent warns at each start, and in `swarmlet status`, if the data directory is not a volume or is in memory.
 
@@ -183,13 +183,13 @@ engine that is too old.
 
 Root in a container may give files away, change its user, end processes, listen below port 1024, use `chroot` and give rights to programs (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing begins as root.
 
-**Network**: a container has a network of its own, or [that of its application](names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
+**Network**: a container has a network of its own, or [that of its application](../concepts/names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
 
 | permission | what a container can do then |
 |---|---|
 | `host-network` | use the device's own network (`network: host`), as home automation needs to find devices. It reaches every port of the device, also those that listen on 127.0.0.1 alone |
 | `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
-| `ports` | have its published ports [open on the device too](ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](ports.md#what-a-program-sees-of-its-visitor) |
+| `ports` | have its published ports [open on the device too](../concepts/ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#what-a-program-sees-of-its-visitor) |
 
 **Files**: a container may write wherever its image lets its user, and to `/tmp`. That lies on the disk, is gone with the container, and counts in `SWARM_MAX_STORAGE_GB`; a container that writes more is ended.
 `/run` (8 MB) and `/dev/shm` are in memory, and count as the container's. A container that may not begin as root also owns the directories below `/var` and in its working directory that the image leaves empty.
@@ -207,7 +207,7 @@ If a container fails for lack of rights, `stratoswarm ps` says what helps.
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
 for a container the constraint `arch` means the engine's. `swarmlet doctor` says if a device is one.
 
-**Images**: the cluster gives the node an image that was [pushed](images.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
 If the registry does not have the image or refuses it, the workload fails at once.
 
 With Podman install `catatonit` too: without it a program may ignore a stop. Containers go on while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows what they wrote meanwhile.
@@ -273,7 +273,7 @@ _PROFILE = """\
 
 
 def operations() -> str:
-    """Return the whole of docs/operations.md."""
+    """Return the whole of docs/reference/operations.md."""
     return (
         "\n".join(
             (

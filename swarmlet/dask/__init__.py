@@ -1,4 +1,4 @@
-"""Runs Dask on a cluster (``docs/dask.md``). ``SwarmCluster`` is public, and all modules are private."""
+"""Runs Dask on a cluster (``docs/guides/dask.md``). Only ``SwarmCluster`` is public."""
 
 from __future__ import annotations
 

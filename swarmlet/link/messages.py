@@ -2,8 +2,8 @@
 
 A control frame carries one msgpack map with the tag ``t``. Unknown fields are ignored, so a newer peer may
 send more fields; the answer to an unknown tag is :class:`Problem`. The native extension checks depth, counts
-and lengths before this module decodes a payload (D3). ``docs/protocol.md`` gives the bytes. At the level
-debug every message is logged by its kind; never its content, which may be secret.
+and lengths before this module decodes a payload (D3). ``docs/develop/protocol.md`` gives the bytes. At the
+level debug every message is logged by its kind; never its content, which may be secret.
 """
 
 import logging

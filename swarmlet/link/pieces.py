@@ -8,7 +8,7 @@ from typing import Final, Protocol
 from swarmlet._native import MAX_BODY
 from swarmlet.link.messages import MeshBody
 
-#: The longest piece of a body (``docs/protocol.md``, *Anti-entropy*): half a frame.
+#: The longest piece of a body (``docs/develop/protocol.md``, *Anti-entropy*): half a frame.
 _PIECE: Final = 32 * 1024
 
 

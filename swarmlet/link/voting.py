@@ -2,7 +2,7 @@
 
 The connection goes to the port for other machines, which each coordinator has open whether it leads or not.
 The node authenticates with its certificate, and the coordinator with that of its listeners. Frames are those
-of every connection of a node; ``docs/protocol.md`` has the bytes.
+of every connection of a node; ``docs/develop/protocol.md`` has the bytes.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ from swarmlet.model.spec import SET_BY_COORDINATOR
 #: Most characters of a value in a refusal, and most faults in it.
 _SHOWN: Final = 40
 _FAULTS: Final = 5
-_HINT: Final = "change that and ask again; docs/api.md lists what every field takes"
+_HINT: Final = "change that and ask again; docs/reference/api.md lists what every field takes"
 
 
 def read(kind: type[msgspec.Struct], raw: bytes) -> Any:

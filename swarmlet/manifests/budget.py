@@ -1,6 +1,7 @@
 """Counts what a project grows to while aliases, variables and references expand. Pure.
 
-Each reader spends before it builds, so that the work ends at the limit. ``docs/limits.md`` has the numbers.
+Each reader spends before it builds, so that the work ends at the limit.
+``docs/reference/limits.md`` has the numbers.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ MOST_DEPTH: Final = 50
 MOST_FAULTS: Final = 100
 
 _REPEATED: Final = "with all that aliases, variables and references repeat, the input has more than"
-_ADVICE: Final = "repeat less, or deploy it in parts (docs/limits.md)"
+_ADVICE: Final = "repeat less, or deploy it in parts (docs/reference/limits.md)"
 
 
 class TooLargeError(Exception):
@@ -71,6 +72,6 @@ class Budget:
         if size > MOST_TEXT:
             raise TooLargeError(
                 f"with its variables filled in, a text has more than {MOST_TEXT >> 20} MiB: put large data"
-                " into a file (docs/limits.md)"
+                " into a file (docs/reference/limits.md)"
             )
         self.spend(size=size)

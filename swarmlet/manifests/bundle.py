@@ -53,7 +53,7 @@ class Bundle(NamedTuple):
         requirements: The Python packages to choose, by workload.
         warnings: Sentences about what is not kept, each with its place.
         faults: All that is refused.
-        is_too_large: Whether the only fault is a limit of ``docs/limits.md``.
+        is_too_large: Whether the only fault is a limit of ``docs/reference/limits.md``.
         droppable: The faults that can be left out.
         as_privileged: Those that remain with the option ``privileged``, if that allows any of the faults.
         compose_files: The files of a Compose project, with one that nobody named.

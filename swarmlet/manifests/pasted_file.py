@@ -81,7 +81,7 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
 
 
 def _environment(compose: str, variables: str) -> dict[str, str]:
-    """Return the environment of a ``docker run``. Variables that only ``--env-file`` reads are no ``.env``."""
+    """Return an environment in which variables that are only for ``--env-file`` are not read as ``.env``."""
     if "env_file" not in compose or "$" in compose:
         return {}
     return raw_variables(variables, {}) | {"COMPOSE_DISABLE_ENV_FILE": "true"}

@@ -17,7 +17,7 @@ _log = logging.getLogger(__name__)
 
 #: The path in the data directory of a node.
 FILE: Final = "identity/removals"
-#: Bytes of one removal, signature included (docs/protocol.md, Gossip).
+#: Bytes of one removal, signature included (docs/develop/protocol.md, Gossip).
 SIZE: Final = 97
 #: The position of the cluster time until which a removal matters.
 _UNTIL: Final = slice(25, 33)

@@ -1,4 +1,4 @@
-"""The datagrams of discovery by broadcast: one question, one answer (``docs/protocol.md``). Pure.
+"""The datagrams of discovery by broadcast: one question, one answer (``docs/develop/protocol.md``). Pure.
 
 The question is padded and no answer is ever longer, so that forged senders gain no amplification. An answer
 repeats the question's number, so that only receivers of the question can answer it.

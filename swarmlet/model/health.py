@@ -23,7 +23,7 @@ NEARLY_C, COOLED_C = 5.0, 10.0
 
 
 class Reading(NamedTuple):
-    """The fixed fields of a heartbeat, in wire order (``docs/protocol.md``).
+    """The fixed fields of a heartbeat, in wire order (``docs/develop/protocol.md``).
 
     The class is a named tuple because readings cross the native boundary thousands of times a second as plain
     tuples.

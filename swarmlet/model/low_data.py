@@ -1,4 +1,4 @@
-"""Decides which nodes are in low-data mode (``docs/low-data.md``). Pure."""
+"""Decides which nodes are in low-data mode (``docs/concepts/low-data.md``). Pure."""
 
 from collections.abc import Mapping
 from typing import Final

@@ -16,7 +16,7 @@ from swarmlet.model.interpreter import Made
 def limits(**rules: Any) -> partial[Meta]:
     """Return the limits of a field, which only requests have to keep: stored values outlive their limits.
 
-    ``manifests/body.py`` checks them, and makes error messages and a table of ``docs/api.md`` from them.
+    ``manifests/body.py`` checks them, and makes error messages and a table of the manual from them.
 
     Args:
         rules: The arguments of :class:`msgspec.Meta`; ``flag``, the option that sets the field; ``takes``,

@@ -95,7 +95,7 @@ def documented():
 
 
 def test_the_document_is_what_the_tables_make():
-    assert (ROOT / "docs" / "operations.md").read_text() == operations(), "run: make docs"
+    assert (ROOT / "docs/reference/operations.md").read_text() == operations(), "run: make docs"
 
 
 def test_the_document_and_the_help_name_every_setting():

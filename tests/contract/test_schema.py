@@ -18,7 +18,7 @@ FILES = {
     for path in sorted(ROOT.glob(pattern))
 } | {
     f"{page.name}-{number}": block
-    for page in sorted(ROOT.glob("docs/*.md"))
+    for page in sorted(ROOT.glob("docs/**/*.md"))
     for number, block in enumerate(re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL))
     if re.search("^workloads:", block, re.MULTILINE)
 }

@@ -1,4 +1,4 @@
-"""docs/protocol.md names what there is: every message, every frame, every limit with a constant."""
+"""docs/develop/protocol.md names what there is: every message, every frame, every limit with a constant."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from swarmlet import _native as native
 from swarmlet.link import messages, voting
 
-DOCUMENT = (Path(__file__).parents[2] / "docs" / "protocol.md").read_text(encoding="utf-8")
+DOCUMENT = (Path(__file__).parents[2] / "docs/develop/protocol.md").read_text(encoding="utf-8")
 
 MESSAGES = (*typing.get_args(messages.AnyMessage), *typing.get_args(voting.Word))
 TAGS = sorted(str(kind.__struct_config__.tag) for kind in MESSAGES)

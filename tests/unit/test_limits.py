@@ -1,4 +1,4 @@
-"""Small input never grows large, and ``docs/limits.md`` has each limit."""
+"""Small input never grows large, and ``docs/reference/limits.md`` has each limit."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ ROWS = {
 
 
 def test_the_manual_has_each_limit_as_the_code_has_it() -> None:
-    page = (Path(__file__).parents[2] / "docs/limits.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/limits.md").read_text()
     rows = re.findall(r"(?m)^\| (.+) \| ([\d,]+)( KiB| MiB|) \|$", page)
     told = {
         next(start for start in ROWS if what.startswith(start)): int(number.replace(",", ""))

@@ -1,7 +1,7 @@
 """Makes the golden vectors: ``python -m tests.vectors.make``. Uses nothing of the product.
 
-What is in ``docs/protocol.md`` is written here a second time, from the document, so that document, product
-and vectors can only agree when all three are right.
+What is in ``docs/develop/protocol.md`` is written here a second time, from the document, so that document,
+product and vectors can only agree when all three are right.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Golden vectors of gossip, written from ``docs/protocol.md``, *Gossip*."""
+"""Golden vectors of gossip, written from ``docs/develop/protocol.md``, *Gossip*."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 //! Makes decisions and reads formats without I/O, clock or randomness: bytes and a time in, values out.
 //!
 //! Every parser here reads bytes that a stranger may have sent. It checks a length before it relies on it, never
-//! panics, and refuses bytes that it would not write itself. `docs/protocol.md` describes the bytes.
+//! panics, and refuses bytes that it would not write itself. `docs/develop/protocol.md` describes the bytes.
 #![forbid(unsafe_code)]
 
 mod base64;

@@ -136,7 +136,7 @@ def _metadata(node: NodeView) -> str:
     if not node.profile.cloud:
         return ""
     if node.profile.enforcement.network == UNENFORCED:
-        return "the cloud's metadata service is open to all workloads (docs/clouds.md)"
+        return "the cloud's metadata service is open to all workloads (docs/guides/clouds.md)"
     return "the cloud's metadata service is blocked for processes and strict containers, and open to others"
 
 

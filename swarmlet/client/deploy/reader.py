@@ -129,7 +129,7 @@ def _sent(bundle: Bundle, folder: Path) -> Iterator[Path]:
 def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
     """Return what to do about faults: the commands that allow them or leave them out, if there are any."""
     if bundle.is_too_large:
-        return "change that and deploy again; docs/limits.md lists every limit"
+        return "change that and deploy again; docs/reference/limits.md lists every limit"
     if bundle.as_privileged is not None:
         rest = bundle.as_privileged
         command = _command(given, options._replace(privileged=True), rest.forbidden)
@@ -143,9 +143,9 @@ def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
         )
     if not bundle.droppable.keys:
         page = (
-            "kubectl.md lists every kind and"
+            "guides/kubectl.md lists every kind and"
             if bundle.format is Format.KUBERNETES
-            else "deploying.md lists every"
+            else "reference/deploying.md lists every"
         )
         return f"change that and deploy again; docs/{page} field"
     return _leaving_out(given, options, bundle.droppable)

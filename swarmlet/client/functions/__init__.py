@@ -1,1 +1,1 @@
-"""Runs the functions of a Python program on the nodes (``docs/functions.md``)."""
+"""Runs the functions of a Python program on the nodes (``docs/guides/functions.md``)."""

@@ -36,7 +36,9 @@ from swarmlet.model import coordinator_paths
 from swarmlet.model.digest import sha256_hex, sha256_of_file
 from swarmlet.model.records import ClusterRecord
 
-_NEWER: Final = "run the same command with the  stratoswarm  of the coordinator's version (docs/upgrade.md)"
+_NEWER: Final = (
+    "run the same command with the  stratoswarm  of the coordinator's version (docs/operate/upgrade.md)"
+)
 _DISK_FULL_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 _ARCHIVE: Final = "backup.tar"
 

@@ -82,7 +82,7 @@ def _no_route(verb: str, target: Target) -> StatusError:
         message = "no container joins a pod that runs: use  kubectl exec,  or  kubectl run  in its namespace"
         return StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
     if verbs is None:
-        return StatusError(HTTPStatus.NOT_FOUND, f"Swarmlet has no {name}: see docs/kubectl.md")
+        return StatusError(HTTPStatus.NOT_FOUND, f"Swarmlet has no {name}: see docs/guides/kubectl.md")
     message = f"Swarmlet cannot {verb[:20]} {name}; it can: {', '.join(verbs)}"
     return StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
 

@@ -25,7 +25,7 @@ from swarmlet.link.tls import Context, Tunnel
 from swarmlet.link.voting import LONGEST, UNHEARD_S, Ballot, Enter, Word, ballots, decode, encode
 
 _PIECE: Final = 64 * 1024
-#: Length, kind, flags and stream of a frame, and the longest one (docs/protocol.md).
+#: Length, kind, flags and stream of a frame, and the longest one (docs/develop/protocol.md).
 _HEAD: Final = struct.Struct(">IBBH")
 _LONGEST_FRAME: Final = 64 * 1024
 #: Seconds for a node to identify itself.

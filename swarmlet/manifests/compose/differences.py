@@ -1,6 +1,6 @@
 """The table of what runs otherwise than under Docker Compose. Pure.
 
-``deploy`` warns from it, ``make docs`` writes it into ``docs/compose.md``, and
+``deploy`` warns from it, ``make docs`` writes it into ``docs/guides/compose.md``, and
 ``tests/integration/compose/test_compose_oracle.py`` fails on a difference that is not in it.
 """
 

@@ -27,7 +27,7 @@ def row_of(manifest: Manifest) -> Row:
         return known.row
     if not group or group.endswith(".k8s.io") or "." not in group:
         near = "" if known else suggestion(kind, tables.KINDS, likeness=0.85)
-        advice = near or "remove it; docs/kubectl.md lists the kinds"
+        advice = near or "remove it; docs/guides/kubectl.md lists the kinds"
         return Row(Effect.REFUSED, f"there is no kind {kind[:63]} here: {advice}", is_typo=bool(near))
     return Row(
         Effect.REFUSED,

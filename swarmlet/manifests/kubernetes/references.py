@@ -42,7 +42,9 @@ def count_references(pod: Pod, namespace: Namespace) -> int:
 
 def _refuse_above(most: int, count: int, what: str) -> None:
     if count > most:
-        raise TooLargeError(f"a pod may have {most} {what}, and it has {count}: split it (docs/limits.md)")
+        raise TooLargeError(
+            f"a pod may have {most} {what}, and it has {count}: split it (docs/reference/limits.md)"
+        )
 
 
 def _variables(container: Part, namespace: Namespace) -> Iterator[int]:

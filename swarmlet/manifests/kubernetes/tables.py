@@ -1,4 +1,4 @@
-"""The handling of each kind and field of Kubernetes, also for ``docs/kubectl.md``. Values only."""
+"""The handling of each kind and field of Kubernetes, also for ``docs/guides/kubectl.md``. Values only."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ from tests.readme import example, shows
 
 pytestmark = [pytest.mark.core, pytest.mark.docker, pytest.mark.timeout(240)]
 
-PAGE = (Path(__file__).parents[3] / "docs/tutorial.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/start/tutorial.md").read_text()
 #: Spares the ten seconds for which each deployment watches a new version.
 QUICK = "services: {web: {deploy: {update_config: {monitor: 0s}}}}"
 #: Commands that the reader leaves running.

@@ -210,7 +210,7 @@ def test_no_secret_shows_where_others_can_look(cluster: World) -> None:
     token = cluster.token()
     body = token.removeprefix("swarm_join_")[:-6]
     seed = base64.urlsafe_b64decode(body + "=" * (-len(body) % 4))[-32:]
-    # The text of the seed alone (docs/protocol.md): whole characters of it, and its bytes in other clothes.
+    # The text of the seed alone (docs/develop/protocol.md): its characters, and its bytes in any encoding.
     needles = [token[-46:-8].encode(), seed, seed.hex().encode(), base64.b64encode(seed)[2:-4]]
     agent = cluster.device("pi", "--log-level", "debug", token=token)
     cluster.wait_state("pi", "ready")

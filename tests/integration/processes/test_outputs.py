@@ -61,7 +61,7 @@ def test_the_program_of_the_manual_fetches_a_model_on_default_settings(
     swarm: Swarm, world: World, tmp_path: Path
 ) -> None:
     (tmp_path / "train.py").write_text("open('model.pt', 'wb').write(bytes(range(256)) * 9001)")
-    exec(programs("docs/results.md")[0], {"swarm": swarm})  # noqa: S102 - the manual's own text
+    exec(programs("docs/guides/results.md")[0], {"swarm": swarm})  # noqa: S102 - the manual's own text
     assert (tmp_path / "model.pt").read_bytes() == bytes(range(256)) * 9001
     assert "cp from model.pt" in world.view("audit")["items"][0]["detail"]
 

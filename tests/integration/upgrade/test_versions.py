@@ -178,7 +178,7 @@ def test_a_cluster_is_updated_under_running_work_one_side_after_the_other(
 def test_an_update_is_taken_back_by_the_copy_that_was_made_before_it(
     world: Dated, released: Programs
 ) -> None:
-    """``docs/upgrade.md``: a database that a newer version opened is no longer for the older one."""
+    """``docs/operate/upgrade.md``: a database that a newer version opened is no longer for the older one."""
     world.of_cluster = world.of_devices = released
     world.start_coordinator()
     agent = world.device("pi", token=world.token())
@@ -211,7 +211,7 @@ def test_an_update_is_taken_back_by_the_copy_that_was_made_before_it(
 
 @with_release("83b5fb21", "32b09f17", "75a9d9a9")  # c0fc4cf has a single coordinator
 def test_several_coordinators_are_updated_one_after_the_other(tmp_path: Path, released: Programs) -> None:
-    """``docs/upgrade.md``: the one that leads comes last, and the cluster decides all the while."""
+    """``docs/operate/upgrade.md``: the one that leads comes last, and the cluster decides all the while."""
     with seen_off(Three(tmp_path)) as group:
         group.of_cluster = released
         group.begin((), ())

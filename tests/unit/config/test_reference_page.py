@@ -1,4 +1,4 @@
-"""docs/operations.md is whole and well formed."""
+"""docs/reference/operations.md is whole and well formed."""
 
 from __future__ import annotations
 

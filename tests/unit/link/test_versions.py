@@ -1,4 +1,4 @@
-"""A side that speaks a newer protocol goes on with an older one (docs/protocol.md, *Versions*)."""
+"""A side that speaks a newer protocol goes on with an older one (docs/develop/protocol.md, *Versions*)."""
 
 from __future__ import annotations
 

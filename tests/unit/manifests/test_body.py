@@ -106,7 +106,7 @@ def test_a_stored_workload_beyond_the_limits_of_today_opens() -> None:
 
 
 def test_the_page_of_the_api_lists_what_every_field_takes() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "api.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/reference/api.md").read_text()
     kinds = [route.body for route in ROUTES if route.body is not None]
     rows = [
         f"| {kind.__name__} | {name} | {flag} | {takes} |"

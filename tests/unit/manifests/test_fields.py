@@ -161,7 +161,7 @@ def test_every_example_is_taken_and_says_how(path: Path) -> None:
 
 
 def test_the_manual_names_every_field_and_none_that_there_is_not() -> None:
-    manual = (ROOT / "docs/deploying.md").read_text()
+    manual = (ROOT / "docs/reference/deploying.md").read_text()
     table, *parts = re.split(r"^## ", manual.partition("\n## The file\n")[2], flags=re.MULTILINE)
     named = set(re.findall(r"^\| `([a-z_]+)`", table, re.MULTILINE))
     in_no_file = {"name", "packages", "lease", "one_per_core", "pod", "proxy"}

@@ -2,8 +2,8 @@
 //!
 //! [`Membership`] handles packets of members and the time, and calls a [`World`] to send packets and to report events.
 //! [`packet::Packets`] turns payloads into authenticated datagrams and back. All of it is *advice*: the coordinator's
-//! lease alone decides what a node may run (G5). `docs/protocol.md`, *Gossip*, has every byte; the decisions are in
-//! `docs/adr/0019-gossip-accuses-the-coordinator-decides.md`.
+//! lease alone decides what a node may run (G5). `docs/develop/protocol.md`, *Gossip*, has every byte; the decisions are
+//! in `docs/adr/0019-gossip-accuses-the-coordinator-decides.md`.
 
 mod answers;
 mod apply;

@@ -1,5 +1,5 @@
-//! Encodes and reads signed statements: their layouts, their bounds, and which bytes are signed. `docs/protocol.md`,
-//! *Gossip*.
+//! Encodes and reads signed statements: their layouts, their bounds, and which bytes are signed.
+//! `docs/develop/protocol.md`, *Gossip*.
 //!
 //! Nothing here checks a signature. A statement is split into the signed `body` and the `signature`, and code that acts
 //! on it must call [`super::World::verify`] first.

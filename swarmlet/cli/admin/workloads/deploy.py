@@ -147,7 +147,7 @@ def deploy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     planned = plan(api, args.file, options, render)
     view = apply(planned, follow_adopted)
     if not any(codes) and lacks_backup(planned.requests, view):
-        render.say("its volumes have no scheduled backup; to add one, see docs/backups.md")
+        render.say("its volumes have no scheduled backup; to add one, see docs/guides/backups.md")
     return codes[0] if codes else _report(view, args, api, render, options.timeout_s)
 
 

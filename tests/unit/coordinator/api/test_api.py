@@ -356,7 +356,7 @@ def test_the_table_is_what_was_decided() -> None:
 
 
 def test_the_documentation_shows_the_table() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "api.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/reference/api.md").read_text()
     rows = [line for line in page.splitlines() if line.startswith("| ") and "/v1/" in line]
     documented = [[cell.strip() for cell in row.split("|")[1:-1]] for row in rows]
     assert documented == [

@@ -121,8 +121,8 @@ def test_a_pipe_that_breaks_is_not_spoken_of_as_a_file(cluster: Path) -> None:
 def test_only_a_whole_backup_takes_the_place_of_the_last_one_on_another_machine(
     cluster: Path, tmp_path: Path, share: float
 ) -> None:
-    """The far half of the command that ``docs/recovery.md`` gives."""
-    far = re.search(r"ssh nas '([^']+)'", (ROOT / "docs/recovery.md").read_text())
+    """The far half of the command that ``docs/operate/recovery.md`` gives."""
+    far = re.search(r"ssh nas '([^']+)'", (ROOT / "docs/operate/recovery.md").read_text())
     assert far is not None
     out = io.BytesIO()
     stream_backup(options(cluster), out)
