@@ -41,5 +41,10 @@ def addition(there: Environment, modules: Collection[str], wanted: Environment, 
     if not needed <= {*map(normal_name, wanted.requirements)} or sum(one.size for one in found) > most:
         return None
     files = [file for one in found for file in one.contents()]
-    new = frozenset(path.partition("/")[0].partition(".")[0] for path, _, _ in files)
+    new = frozenset(path.partition("/")[0].partition(".")[0] for path, _, _ in files if _is_in_module(path))
     return Addition(lines, new, packages.packed(files)) if new.isdisjoint(modules) else None
+
+
+def _is_in_module(path: str) -> bool:
+    """Return false for commands and for loose files such as ``LICENSE``, which many packages have."""
+    return path.endswith(".py") or ("/" in path and not path.startswith("bin/"))

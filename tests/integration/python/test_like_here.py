@@ -175,6 +175,10 @@ def test_idle_workers_get_a_further_pure_package_as_new_ones_would(tmp_path: Pat
         "try: from optional import WHO\nexcept ImportError: WHO = 'alone'"
     )
     (sites / "pure/__init__.py").write_text("from below import WHO")
+    for name in ("first", "optional"):  # files that are no modules, as after an install with --target
+        write(sites, {f"bin/{name}": "", "LICENSE": ""})
+        with (sites / f"{name}-1.0.dist-info/RECORD").open("a") as record:
+            record.write(f"bin/{name},,\nLICENSE,,\n")
     write(tmp_path, {"main.py": GROWING})
     done = run(tmp_path, "nodes", python)
     assert done.stdout.splitlines() == [
