@@ -37,7 +37,7 @@ OWNERS = {
     "apprise": {"coordinator/notifications/sender.py"},
     "dask": {"dask/"},
     "distributed": {"dask/"},
-    "docker": {"workloads/containers/docker_sdk.py"},
+    "docker": {"client/docker/engine_client.py"},
     "sqlite3": {"coordinator/store"},
     "psutil": {"hardware/readings.py"},
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
@@ -97,7 +97,7 @@ def test_each_outside_thing_has_one_owner(thing: str) -> None:
 
 
 def test_only_settings_and_front_ends_read_the_environment() -> None:
-    allowed = {"config/", "system/", "cli/", "client/", "dask/", "workloads/containers/docker_sdk.py"}
+    allowed = {"config/", "system/", "cli/", "client/", "dask/", "workloads/containers/logins.py"}
     offenders = [
         str(path.relative_to(PACKAGE))
         for path in PACKAGE.rglob("*.py")

@@ -1,8 +1,7 @@
 """Asks the container engine for its name and version over its unix socket.
 
 Podman may need longer, since it reads its packages for the answer; then its ``/_ping`` response identifies
-it. The ``docker`` package is not needed for this and would cost half of the agent's memory. This module
-starts no program.
+it. Each request has a deadline for its whole answer, because the agent's start waits for it.
 """
 
 from __future__ import annotations

@@ -12,6 +12,21 @@ from typing import Final
 import msgspec
 
 END_OF_HEAD: Final = b"\r\n\r\n"
+#: The longest head and the longest line of an answer, in bytes.
+LIMIT: Final = 256 * 1024
+#: The headers that ask for a connection in both directions.
+UPGRADE: Final = {"Connection": "Upgrade", "Upgrade": "tcp"}
+
+
+def body_headers(method: str, body: bytes) -> dict[str, str]:
+    """Return the headers that describe a body of JSON, which may be empty."""
+    length = {"Content-Length": str(len(body))} if method in {"POST", "PUT"} else {}
+    return length | ({"Content-Type": "application/json"} if body else {})
+
+
+def archive_headers(size: int) -> dict[str, str]:
+    """Return the headers that describe a tar archive of some bytes."""
+    return {"Content-Length": str(size), "Content-Type": "application/x-tar"}
 
 
 def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:
@@ -26,6 +41,11 @@ def status_of(head: bytes) -> int | None:
     version, _, rest = head.partition(b"\r\n")[0].partition(b" ")
     status = rest.partition(b" ")[0]
     return int(status) if version.startswith(b"HTTP/1.") and len(status) == 3 and status.isdigit() else None
+
+
+def is_refusal(status: int) -> bool:
+    """Return whether a status means neither success nor an upgraded connection."""
+    return status // 100 != 2 and status != 101
 
 
 def message_of(body: bytes) -> str:

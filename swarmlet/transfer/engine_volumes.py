@@ -7,19 +7,18 @@ The copier has the code that copies every other directory, and sees owners as th
 from __future__ import annotations
 
 import contextlib
-import http.client
 import select
 import socket
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import IO, Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.engine_http import message_of
+from swarmlet.model.engine_http import UPGRADE, archive_headers
 from swarmlet.model.folder_listing import Found, Listed
-from swarmlet.system.engine_connection import EngineConnection
+from swarmlet.system.engine_connection import request
 from swarmlet.transfer.copier_image import copier_image
 from swarmlet.transfer.copier_main import (
     End,
@@ -195,15 +194,16 @@ def copier(engine: str, name: str, mounts: Sequence[Mount], *, writes: bool) -> 
             remove_copier(engine, name)
             image = _import_image(engine, name)
             undo.callback(_discard, engine, f"/images/{image}?force=true")
-            connection = undo.enter_context(socket.socket(socket.AF_UNIX))
-            output = undo.enter_context(connection.makefile("rb"))
+            closed_after_removal = undo.enter_context(contextlib.ExitStack())
             undo.callback(remove_copier, engine, name)
             settings = msgspec.json.encode(_settings(image, mounts, writes=writes))
             _ask(engine, "POST", f"/containers/create?name={quote(name)}", settings)
-            _attach(connection, output, engine, container)
+            target = f"{container}/attach?stream=1&stdin=1&stdout=1&stderr=1"
+            attached = request(engine, "POST", target, silence_s=_CALL_S, headers=UPGRADE)
+            _, output, connection = closed_after_removal.enter_context(attached)
             _ask(engine, "POST", f"{container}/start")
-        except (OSError, http.client.HTTPException) as failure:
-            why = getattr(failure, "strerror", None) or str(failure)
+        except OSError as failure:
+            why = failure.strerror or str(failure)
             raise error(
                 Code.TRANSFER_FAILED, detail=f"the container that copies them does not start: {why}"
             ) from failure
@@ -253,9 +253,9 @@ def _import_image(engine: str, name: str) -> str:
     """Return the id of a new image of the copier; ``name`` makes it another than that of other copiers."""
     # By Docker's route, Podman would leave each archive in /var/tmp.
     route = "/v4.0.0/libpod/images/import?" if _is_podman(engine) else "/images/create?fromSrc=-&"
-    lines = (
-        _ask(engine, "POST", f"{route}message={quote(name)}", copier_image().archive()).strip().splitlines()
-    )
+    headers = archive_headers(sum(map(len, copier_image().archive())))
+    answer = _ask(engine, "POST", f"{route}message={quote(name)}", copier_image().archive(), headers)
+    lines = answer.strip().splitlines()
     try:
         last = msgspec.json.decode(lines[-1], type=dict[str, Any])
     except (IndexError, msgspec.MsgspecError, UnicodeDecodeError):
@@ -267,36 +267,21 @@ def _import_image(engine: str, name: str) -> str:
 
 
 def _is_podman(engine: str) -> bool:
-    with contextlib.closing(EngineConnection(engine, _CALL_S)) as connection:
-        connection.request("GET", "/_ping")
-        with connection.getresponse() as answer:
-            return "Libpod-Api-Version" in answer.headers
+    with request(engine, "GET", "/_ping", silence_s=_CALL_S) as answer:
+        return b"libpod-api-version" in answer.headers
 
 
-def _attach(connection: socket.socket, output: IO[bytes], engine: str, container: str) -> None:
-    connection.settimeout(_CALL_S)
-    connection.connect(engine)
-    connection.sendall(
-        f"POST {container}/attach?stream=1&stdin=1&stdout=1&stderr=1 HTTP/1.1\r\nHost: engine\r\n"
-        "Connection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 0\r\n\r\n".encode()
-    )
-    status = output.readline(1000).decode(errors="replace").split()
-    if status[1:2] not in (["101"], ["200"]):
-        raise OSError(0, f"the engine answers {' '.join(status[1:]) or 'nothing'}")
-    while output.readline(1000).strip():
-        pass
-
-
-def _ask(engine: str, method: str, target: str, body: bytes | Iterable[bytes] = b"") -> bytes:
-    kind = "application/json" if isinstance(body, bytes) else "application/x-tar"
-    with contextlib.closing(EngineConnection(engine, _CALL_S)) as connection:
-        connection.request(method, target, body, {"Content-Type": kind})
-        with connection.getresponse() as answer:
-            if answer.status >= http.client.BAD_REQUEST:
-                raise OSError(0, message_of(answer.read(4096)))
-            return answer.read()
+def _ask(
+    engine: str,
+    method: str,
+    target: str,
+    body: bytes | Iterable[bytes] = b"",
+    headers: Mapping[str, str] | None = None,
+) -> bytes:
+    with request(engine, method, target, body, silence_s=_CALL_S, headers=headers) as answer:
+        return answer.body.read()
 
 
 def _discard(engine: str, target: str) -> None:
-    with contextlib.suppress(OSError, http.client.HTTPException):
+    with contextlib.suppress(OSError):
         _ask(engine, "DELETE", target)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 from urllib.parse import quote
 
@@ -16,10 +16,9 @@ import msgspec
 from swarmlet import decoding
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
-from swarmlet.model.engine_http import message_of
 from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.paths import from_root
-from swarmlet.system.engine_connection import EngineConnection
+from swarmlet.system.engine_connection import RefusalError, request
 
 if TYPE_CHECKING:
     from swarmlet.transfer.engine_volumes import Copier, Mount
@@ -62,9 +61,10 @@ class ComposeEngine:
 
     def _image(self, name: str) -> dict[str, Any]:
         """Return the inspection of an image; empty if the engine has none of this name."""
-        with self._answer("GET", f"/images/{quote(name, safe='/:@')}/json", may_lack=True) as answer:
-            found = answer.status == http.client.OK
-            return msgspec.json.decode(answer.read(), type=dict[str, Any]) if found else {}
+        target = f"/images/{quote(name, safe='/:@')}/json"
+        with self._failing():
+            answer = self._ask("GET", target, harmless=HTTPStatus.NOT_FOUND)
+            return msgspec.json.decode(answer or b"{}", type=dict[str, Any])
 
     @contextlib.contextmanager
     def readers(self, app: str, volumes: Sequence[Adopted]) -> Iterator[list[Callable[..., Iterator[Item]]]]:
@@ -132,30 +132,39 @@ class ComposeEngine:
         if (settings.get("RestartPolicy") or {}).get("Name") in {None, "", "no"}:
             return True
         body = b'{"RestartPolicy": {"Name": "no"}}'
-        with self._answer("POST", f"/containers/{container.id}/update", body, may_lack=True) as answer:
-            return answer.status != http.client.NOT_FOUND
+        with self._failing():
+            return (
+                self._ask("POST", f"/containers/{container.id}/update", body, HTTPStatus.NOT_FOUND)
+                is not None
+            )
 
     def _post(self, container: Container, action: str) -> None:
-        with self._answer("POST", f"/containers/{container.id}/{action}"):
-            pass
+        with self._failing():
+            self._ask("POST", f"/containers/{container.id}/{action}")
 
     def _get(self, target: str, kind: type[_Answer]) -> _Answer:
-        with self._answer("GET", target) as answer:
-            return decoding.from_json(answer.read(), kind)
+        with self._failing():
+            return decoding.from_json(self._ask("GET", target) or b"", kind)
+
+    def _ask(
+        self, method: str, target: str, body: bytes = b"", harmless: int = HTTPStatus.NOT_MODIFIED
+    ) -> bytes | None:
+        """Return the body of an answer; ``None`` for a refusal with the ``harmless`` status."""
+        try:
+            with request(self._path, method, target, body, silence_s=self._patience_s) as answer:
+                return answer.body.read()
+        except RefusalError as refusal:
+            if refusal.status != harmless:
+                raise
+            return None
 
     @contextlib.contextmanager
-    def _answer(
-        self, method: str, target: str, body: bytes | None = None, *, may_lack: bool = False
-    ) -> Iterator[http.client.HTTPResponse]:
+    def _failing(self) -> Iterator[None]:
         try:
-            with contextlib.closing(EngineConnection(self._path, self._patience_s)) as connection:
-                connection.request(method, target, body, {"Content-Type": "application/json"})
-                with connection.getresponse() as answer:
-                    lacks = may_lack and answer.status == http.client.NOT_FOUND
-                    if answer.status >= http.client.BAD_REQUEST and not lacks:
-                        raise self._failed(message_of(answer.read(4096)))
-                    yield answer
-        except (OSError, http.client.HTTPException, msgspec.MsgspecError, UnicodeDecodeError) as failure:
+            yield
+        except RefusalError as refusal:
+            raise self._failed(refusal.strerror or "") from refusal
+        except (OSError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
             raise self._failed((getattr(failure, "strerror", None) or str(failure)).lower()) from failure
 
     def _failed(self, detail: str) -> SwarmletError:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 import shutil
 import subprocess
@@ -12,12 +11,11 @@ from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.client.docker.relay import RelayedConnection
+from swarmlet.client.docker.engine_client import download
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import usual_sockets
 from swarmlet.system import portable
-from swarmlet.system.engine_connection import EngineConnection
 
 _START_PODMAN = ("systemctl", "--user", "start", "podman.socket")
 _START_S = 30.0
@@ -82,6 +80,7 @@ def _engine_of_docker() -> tuple[str, str]:
     context = os.environ.get("DOCKER_CONTEXT") or _text_at(folder / "config.json", "currentContext")
     if context in {"", "default"}:
         return "", ""
+    # The docker package finds no context where there is no config.json, and would slow down each deploy.
     stored = folder / "contexts/meta" / sha256_hex(os.fsencode(context)) / "meta.json"
     if address := _text_at(stored, "Endpoints", "docker", "Host"):
         return f"Docker's context {context}", address
@@ -108,14 +107,7 @@ def _text_in(document: bytes, *names: str) -> str:
 
 def address_of(path: str) -> str:
     """Return a socket or a named pipe in the form of ``DOCKER_HOST``."""
-    return f"npipe://{path}" if path.startswith(_PIPES) else f"unix://{path}"
-
-
-def connection_to(path: str, timeout_s: float) -> http.client.HTTPConnection:
-    """Return a connection to the engine behind a socket or a named pipe; its first request opens it."""
-    if portable.HAS_UNIX_SOCKETS:
-        return EngineConnection(path, timeout_s)
-    return RelayedConnection(address_of(path), timeout_s)
+    return f"npipe://{path}" if path.startswith(_PIPES) else f"unix://{Path(path).absolute()}"
 
 
 def is_present(path: str) -> bool:
@@ -156,9 +148,7 @@ def labelled(path: str, label: str) -> dict[str, list[str]] | None:
 def _get(path: str, target: str, timeout_s: float = _ANSWER_S, most: int = _MOST_ANSWER) -> bytes | None:
     """Return the body of an engine's answer; ``None`` when it refuses or does not answer."""
     try:
-        with contextlib.closing(connection_to(path, timeout_s)) as connection:
-            connection.request("GET", target)
-            with connection.getresponse() as answer:
-                return answer.read(most) if answer.status == http.client.OK else None
-    except (OSError, http.client.HTTPException):
+        with download(address_of(path), target, timeout_s) as body:
+            return body.read(most)
+    except OSError:
         return None

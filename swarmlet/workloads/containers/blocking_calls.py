@@ -4,32 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import os
-import socket
 from collections.abc import Iterator
-from http import HTTPStatus
-from typing import IO, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.engine_http import message_of, request_head, status_of
 from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text
+from swarmlet.system.engine_connection import Answer, RefusalError, request
 from swarmlet.workloads.containers.async_calls import CALL_S, decoded
 from swarmlet.workloads.containers.engine_errors import GoneError, meant
 from swarmlet.workloads.containers.features import EngineFeatures, read_facts
 from swarmlet.workloads.containers.pull_progress import words
-from swarmlet.workloads.containers.stream import LIMIT, body_headers
 
 #: Seconds for the engine's first answer.
 _HELLO_S: Final = 10
-
-
-class Answer(NamedTuple):
-    """The headers of an answer, by their names in lower case, and its unread body."""
-
-    headers: dict[bytes, bytes]
-    body: IO[bytes]
 
 
 class Calls(NamedTuple):
@@ -50,6 +40,11 @@ class Calls(NamedTuple):
         with self.open(target, method, b"" if body is None else msgspec.json.encode(body)) as answer:
             return decoded(answer.body.read())
 
+    def post(self, target: str, body: object) -> None:
+        """Send a request whose answer may be no JSON, as that of Podman to an update."""
+        with self.open(target, "POST", msgspec.json.encode(body)) as answer:
+            answer.body.read()
+
     def remove(self, container_id: str) -> None:
         """Kill and remove a container and its anonymous volumes."""
         self.json(f"/containers/{container_id}?force=1&v=1", "DELETE")
@@ -63,34 +58,22 @@ class Calls(NamedTuple):
     @contextlib.contextmanager
     def open(self, target: str, method: str = "GET", body: bytes = b"") -> Iterator[Answer]:
         """Yield an answer that is no refusal."""
-        head = request_head(method, self.prefix + target, body_headers(method, body))
-        with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as stream:
-            connection.settimeout(self.silence_s)
-            with _as_missing_engine(OSError):
-                connection.connect(self.path)
-                connection.sendall(head + body)
-            with _as_missing_engine(ConnectionError, TimeoutError):  # other failures are the caller's own
-                yield _answer(stream)
+        with contextlib.ExitStack() as stack:
+            with _as_engine_error(OSError):
+                sent = request(self.path, method, self.prefix + target, body, silence_s=self.silence_s)
+                answer = stack.enter_context(sent)
+            with _as_engine_error(ConnectionError, TimeoutError):  # other failures are the caller's own
+                yield answer
 
 
 @contextlib.contextmanager
-def _as_missing_engine(*kinds: type[OSError]) -> Iterator[None]:
+def _as_engine_error(*kinds: type[OSError]) -> Iterator[None]:
     try:
         yield
+    except RefusalError as refusal:
+        raise meant(refusal.status, words(refusal.strerror or "")) from refusal
     except kinds as failure:
         raise error(Code.ENGINE_MISSING, detail=words(str(failure))) from failure
-
-
-def _answer(stream: IO[bytes]) -> Answer:
-    status, headers = status_of(stream.readline(LIMIT)), {}
-    if status is None:
-        raise error(Code.ENGINE_MISSING, detail="it does not speak as an engine does")
-    while line := stream.readline(LIMIT).strip():
-        name, _, value = line.partition(b":")
-        headers[name.lower()] = value.strip()
-    if status >= HTTPStatus.MULTIPLE_CHOICES:
-        raise meant(status, words(message_of(stream.read(4096))))
-    return Answer(headers, stream)
 
 
 def handshake(path: str) -> tuple[str, EngineFeatures]:

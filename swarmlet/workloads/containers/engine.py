@@ -1,7 +1,7 @@
 """Owns the engine's socket, and sends control calls with deadlines.
 
-Most are sent on the event loop (``async_calls.py``). Those of ``blocking_calls.py`` and of the ``docker``
-package (``docker_sdk.py``) run on a few separate threads. Every failure becomes an error of the catalogue.
+Most are sent on the event loop (``async_calls.py``). Those of ``blocking_calls.py`` run on a few separate
+threads. Every failure becomes an error of the catalogue.
 ``request.py`` builds the requests for containers; ``driver_protocol.py`` decides when to send them.
 """
 
@@ -26,8 +26,7 @@ from swarmlet.model.oci import untagged
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.async_calls import CALL_S, request_json
 from swarmlet.workloads.containers.blocking_calls import Calls, handshake
-from swarmlet.workloads.containers.docker_sdk import has_logins, login_for, mapped, open_client
-from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError, answered
+from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import (
     LABEL_ASSIGNMENT,
@@ -38,6 +37,7 @@ from swarmlet.workloads.containers.identity import (
 )
 from swarmlet.workloads.containers.images.inspection import look_into, program_of
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, read_image, unseen
+from swarmlet.workloads.containers.logins import login_for
 from swarmlet.workloads.containers.pull_progress import watch_pull
 from swarmlet.workloads.containers.request import (
     as_oci,
@@ -64,9 +64,6 @@ _THREADS = 3
 _STARTS, _START_S = 40, 300
 
 _T = TypeVar("_T")
-#: ``docker.APIClient``, whose published types cover only half of it.
-_Client = Any
-_Work = Callable[[_Client], _T]
 
 _NOT_FORWARDED = (
     "its engine runs without root, and leads only to ports that were published when the container began:"
@@ -82,7 +79,6 @@ class Engine:
         self._where = where
         self._node = node
         self._is_open = False
-        self._client: _Client | None = None
         self._facts: EngineFeatures | None = None
         self._path = ""
         self._version = ""
@@ -191,8 +187,8 @@ class Engine:
 
     async def _pull(self, name: str, login: str | None) -> Image:
         await self.connect()
-        if login is None and has_logins():
-            login = await self._with_sdk(lambda client: login_for(client, name))
+        if login is None:
+            login = await self._in_thread(partial(login_for, name))
         headers = {} if login is None else {"X-Registry-Auth": login}
         target = f"/images/create?{urlencode(_pull_query(name))}"
         await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
@@ -265,20 +261,20 @@ class Engine:
         Raises:
             SwarmletError: ``SWL-507``: the container does not run.
         """
-        created = await self._call(
-            lambda client: client.exec_create(container_id, list(command), stdin=stdin, tty=tty)
-        )
+        body = {"Cmd": command, "Tty": tty, "AttachStdin": stdin, "AttachStdout": True, "AttachStderr": True}
+        try:
+            created = await self.ask(f"/containers/{container_id}/exec", "POST", body)
+        except GoneError as failure:
+            raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
         return str(created["Id"])
 
     async def command_state(self, command_id: str) -> dict[str, Any] | None:
         """Return the inspection of a command, ``None`` when its container is gone."""
-        return await _unless_gone(self._with_sdk(lambda client: client.exec_inspect(command_id)))
+        return await _unless_gone(self.ask(f"/exec/{command_id}/json"))
 
     async def resize(self, command_id: str, rows: int, columns: int) -> None:
         """Change the size of a command's terminal."""
-        await _unless_gone(
-            self._with_sdk(lambda client: client.exec_resize(command_id, height=rows, width=columns))
-        )
+        await _unless_gone(self.ask(f"/exec/{command_id}/resize?h={rows}&w={columns}", "POST"))
 
     async def program(self, container_id: str) -> tuple[str, bytes]:
         """Return the path of a container's program, and its first bytes; both empty when it is missing."""
@@ -304,16 +300,12 @@ class Engine:
         body: Mapping[str, object] = new
         if self.podman:  # it has Docker's route only since 5.1
             target, body = f"/libpod{target}", as_oci(new)
-        if new:
-            await _unless_gone(
-                self._with_sdk(
-                    lambda client: answered(client.post(self._url(client, target), json=body, timeout=CALL_S))
-                )
-            )
-
-    def _url(self, client: _Client, target: str) -> str:
-        """Return the URL of a request that the package does not support, or only partly."""
-        return f"{client.base_url}/v{self._version}{target}"
+        try:
+            if new:
+                await self._blocking(lambda calls: calls.post(target, body))
+        except GoneError as failure:
+            if "no such container" not in str(failure).lower():  # Podman lacks the route
+                raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
 
     async def kill(self, container_id: str, signal: str) -> None:
         """Send a signal to a container if it runs."""
@@ -360,9 +352,7 @@ class Engine:
 
     def lost(self) -> None:
         """Drop the connection to an engine that went away; the next call connects again."""
-        client, self._client, self._is_open = self._client, None, False
-        if client is not None and self._threads is not None:
-            self._threads.submit(client.close)
+        self._is_open = False
 
     async def close(self) -> None:
         """Close the connection once running calls are over; containers run on."""
@@ -372,9 +362,6 @@ class Engine:
                 async with asyncio.timeout(CLOSE_S):
                     await asyncio.to_thread(self._threads.shutdown, wait=True)
         self._is_open = False
-        if self._client is not None:
-            self._client.close()
-            self._client = None
 
     async def _open(self) -> EngineFeatures:
         """Connect to the first engine that this user can reach, and later only to that engine.
@@ -410,21 +397,6 @@ class Engine:
         path, target = self.place(target)
         with self._noting_loss():
             return await request_json(path, target, method, body=body, limit_s=limit_s)
-
-    async def _call(self, work: _Work[_T]) -> _T:
-        try:
-            return await self._with_sdk(work)
-        except GoneError as failure:
-            raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
-
-    async def _with_sdk(self, work: _Work[_T]) -> _T:
-        """Call ``work`` with the package's client; raise ``GoneError`` when the object does not exist."""
-
-        def call(_: Calls) -> _T:
-            client = self._client = self._client or open_client(self._path, self._version)
-            return mapped(work, client)
-
-        return await self._blocking(call)
 
     async def _blocking(self, work: Callable[[Calls], _T]) -> _T:
         await self.connect()

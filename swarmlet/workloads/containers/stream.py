@@ -12,16 +12,23 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import NamedTuple
 
 from swarmlet.errors import Code, error
-from swarmlet.model.engine_http import END_OF_HEAD, message_of, request_head, status_of
+from swarmlet.model.engine_http import (
+    END_OF_HEAD,
+    LIMIT,
+    UPGRADE,
+    archive_headers,
+    body_headers,
+    is_refusal,
+    message_of,
+    request_head,
+    status_of,
+)
 from swarmlet.workloads.logs.output import STDERR, STDOUT
 
-#: The longest head and the longest line of an answer, in bytes.
-LIMIT = 256 * 1024
 #: Seconds for connecting and for the head of the answer.
 HEAD_S = 15.0
 #: Most bytes of output to read at once, whatever length a frame claims.
 _PART = 32 * 1024
-_UPGRADE = {"Connection": "Upgrade", "Upgrade": "tcp"}
 
 
 async def check_listening(path: str) -> None:
@@ -94,7 +101,8 @@ async def open_stream(  # noqa: PLR0913 - the parts of a request, by name
         raise EngineStreamError(str(failure)) from failure
     try:
         async with asyncio.timeout(max(head_s, HEAD_S)):
-            head = request_head(method, target, {**body_headers(method, body, feed), **(headers or {})})
+            described = archive_headers(feed.size) if feed else body_headers(method, body)
+            head = request_head(method, target, {**described, **(headers or {})})
             await _send(writer, head + body, feed)
             await _read_head(reader)
         yield reader
@@ -116,7 +124,7 @@ async def open_both_ways(
     try:
         async with asyncio.timeout(HEAD_S):
             reader, writer = await asyncio.open_unix_connection(path, limit=LIMIT)
-            head = request_head("POST", target, _UPGRADE | body_headers("POST", body))
+            head = request_head("POST", target, UPGRADE | body_headers("POST", body))
             await _send(writer, head + body)
             await _read_head(reader)
     except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, EngineStreamError) as failure:
@@ -126,16 +134,6 @@ async def open_both_ways(
             raise
         raise EngineStreamError(str(failure) or type(failure).__name__) from failure
     return reader, writer
-
-
-def body_headers(method: str, body: bytes, feed: Feed | None = None) -> dict[str, str]:
-    """Return the headers that describe the body of a request."""
-    headers = {}
-    if method in {"POST", "PUT"}:
-        headers["Content-Length"] = str(feed.size if feed else len(body))
-    if feed or body:
-        headers["Content-Type"] = "application/x-tar" if feed else "application/json"
-    return headers
 
 
 async def _send(writer: asyncio.StreamWriter, request: bytes, feed: Feed | None = None) -> None:
@@ -151,7 +149,7 @@ async def _read_head(reader: asyncio.StreamReader) -> None:
     status = status_of(await reader.readuntil(END_OF_HEAD))
     if status is None:
         raise EngineStreamError("it does not speak as an engine does")
-    if status // 100 != 2 and status != 101:  # 101 is for an upgraded connection
+    if is_refusal(status):
         raise EngineStreamError(f"{status} {message_of(await reader.read(4096))}", status)
 
 

@@ -20,7 +20,8 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.outputs import place_of
 from swarmlet.model.paths import is_in
 from swarmlet.model.tar_limits import BoundedTar
-from swarmlet.workloads.containers.blocking_calls import Answer, Calls
+from swarmlet.system.engine_connection import Answer
+from swarmlet.workloads.containers.blocking_calls import Calls
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.results.tree import NEVER_WRITTEN, NO_FILE, NotKeptError, Tree
@@ -58,7 +59,7 @@ class ContainerFiles:
             with tree.output(place_of(output)):
                 path = self._resolved(place_of(posixpath.join(self._directory, output)))
                 try:
-                    with self._archive("GET", path) as (_, body):
+                    with self._archive("GET", path) as (_, body, _):
                         self._unpack(tree, place_of(output), path, body)
                 except tarfile.TarError as failure:
                     raise NotKeptError(f"the container engine did not send all of it ({failure})") from None
@@ -70,7 +71,7 @@ class ContainerFiles:
             candidate = place_of(f"{resolved}/{names.pop(0)}")
             if any(is_in(candidate, mounted) for mounted in self._mounted):
                 raise NotKeptError(_MOUNTED)
-            with self._archive("HEAD", candidate) as (headers, _):
+            with self._archive("HEAD", candidate) as (headers, _, _):
                 target = _link_target(headers)
             target = place_of(posixpath.join(resolved, target)) if target else candidate
             if target == candidate:

@@ -29,7 +29,9 @@ def test_a_person_on_another_system_uses_a_cluster(world: World, tmp_path: Path,
 
 
 BUILD_AND_PUSH = """
-import other_system
+import other_system, socket, types
+from docker.transport import unixconn
+unixconn.socket = types.SimpleNamespace(**vars(socket))  # stands for the package's named pipe
 other_system.take_away("windows")
 from client_use import run
 run("login", input())

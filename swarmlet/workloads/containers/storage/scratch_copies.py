@@ -15,10 +15,11 @@ from typing import IO, Final, NamedTuple
 from urllib.parse import quote
 
 from swarmlet.errors import Code, error
+from swarmlet.model.engine_http import LIMIT
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.storage.volumes import ask_engine
-from swarmlet.workloads.containers.stream import LIMIT, EngineStreamError, Feed
+from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.resources.volumes import amount
 
 #: Seconds that a busy engine may take to begin an answer.
