@@ -64,7 +64,6 @@ def take_away(system: str) -> None:
     missing = [
         "swarmlet._native",
         "psutil",
-        "docker",
         "h11",
         "prometheus_client",
         "zeroconf",
