@@ -74,8 +74,9 @@ def main() -> None:
     for route in ROUTES:
         name = f"{route.method} {route.path}"
         facts[name] = ["route", *(f"takes {parameter}" for parameter in route.query)]
+        function = route.handler.loaded() if hasattr(route.handler, "loaded") else route.handler
         with contextlib.suppress(NameError, TypeError):
-            result = typing.get_type_hints(route.handler).get("return")
+            result = typing.get_type_hints(function).get("return")
             if (
                 isinstance(result, type)
                 and issubclass(result, msgspec.Struct)

@@ -174,12 +174,11 @@ def _json(schema: Object) -> Object:
 
 
 def _operation(route: Route, by_body: dict[type, Object], by_answer: dict[Any, Object]) -> Object:
-    noun = route.handler.__module__.rpartition(".")[2]
     operation: Object = {
         "operationId": re.sub(r"\W+", "_", f"{route.method.lower()}{route.path.removeprefix('/v1')}").strip(
             "_"
         ),
-        "tags": [noun],
+        "tags": [route.tag],
         "summary": route.summary,
         "description": _rights(route),
         "parameters": list(_parameters(route)),

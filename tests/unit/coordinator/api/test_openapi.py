@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 import re
 import typing
 from typing import Any
@@ -12,10 +13,13 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from swarmlet.coordinator.api.descriptions import describe
+from swarmlet.coordinator.api.handlers import Operation
 from swarmlet.coordinator.api.openapi import ERRORS, QUERIES, document
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.http.answers import status_of
+from swarmlet.coordinator.http.call import Nothing
 from swarmlet.errors import CATALOGUE, error
 from tests.unit.coordinator.api.test_api import WORK, api
 
@@ -72,9 +76,22 @@ def test_a_type_without_a_docstring_keeps_its_schema() -> None:
     assert schemas == msgspec.json.schema_components(types)[1]
 
 
+def test_an_operation_takes_the_path_and_the_body_of_its_row() -> None:
+    for route in (one for one in EVERY if isinstance(one.handler, Operation)):
+        function, field = route.handler.loaded(), route.handler.field
+        body = typing.get_type_hints(route.body)[field] if field else route.body
+        given = [Context, *[str] * route.path.count("{"), *([] if body in {None, Nothing} else [body])]
+        taken = typing.get_type_hints(function)
+        for name, kind in inspect.signature(function).bind(*given).arguments.items():
+            origins = [typing.get_origin(one) or one for one in (kind, taken[name])]
+            assert taken[name] in {kind, kind | None} or issubclass(*origins), route
+        assert not route.query, route
+
+
 def test_a_row_names_the_type_that_its_handler_returns() -> None:
     for route in EVERY:
-        returned = typing.get_type_hints(route.handler)["return"]
+        function = route.handler.loaded() if isinstance(route.handler, Operation) else route.handler
+        returned = typing.get_type_hints(function)["return"]
         if typing.get_origin(returned) is not Listing and route.path != "/v1/openapi.json":
             is_text = typing.get_args(returned)[:1] == (bytes,)
             assert route.response == (bytes if is_text else returned), route

@@ -32,7 +32,7 @@ class Counting(Tally):
 
 
 async def test_others_have_their_turn_while_nodes_and_replicas_are_counted(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("swarmlet.coordinator.api.handlers.prometheus.Tally", Counting)
+    monkeypatch.setattr("swarmlet.coordinator.api.prometheus.Tally", Counting)
 
     async def others() -> None:
         while True:

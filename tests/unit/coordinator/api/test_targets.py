@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from swarmlet.coordinator.api.handlers.prometheus import own_labels, target
+from swarmlet.coordinator.api.prometheus import own_labels, target
 from swarmlet.model.membership import NodeState
 from tests.fakes.records import node
 from tests.unit.coordinator.api.test_api import api

@@ -1,1 +1,0 @@
-"""The handlers of routes, by noun: each reads its request, and calls an operation of ``control/``."""
