@@ -23,6 +23,7 @@ from swarmlet.coordinator.peers.addresses import AddressExchange
 from swarmlet.coordinator.peers.connections import Peers
 from swarmlet.coordinator.peers.files import Files
 from swarmlet.coordinator.peers.keys import Keyrings
+from swarmlet.coordinator.peers.leader_tunnel import LeaderTunnel
 from swarmlet.coordinator.peers.members_view import Listing, notes_of
 from swarmlet.coordinator.peers.membership import Membership, MembershipParts
 from swarmlet.coordinator.peers.messages import HEADER, MEMBER, VERSION, PeerServer, group_key
@@ -357,14 +358,17 @@ class Group:
 
     def relaying(self) -> Relaying:
         """Return the relay from this machine's administrators to the leader."""
-        return Relaying(self.leader, self._deposed, self._listed_without_leader, self._trust, self._key)
+        return Relaying(self._tunnel(), self._listed_without_leader, self._key)
 
     async def relay_kubectl(self, request: web.Request) -> web.StreamResponse:
         """Let the leader answer a request of kubectl."""
         from swarmlet.coordinator.peers.kube_relay import KubeRelay  # noqa: PLC0415 - only for kubectl
 
-        relay = KubeRelay(self.leader, self._deposed, self._trust, lambda: self._store.read(queries.people))
+        relay = KubeRelay(self._tunnel(), lambda: self._store.read(queries.people))
         return await relay.answer(request)
+
+    def _tunnel(self) -> LeaderTunnel:
+        return LeaderTunnel(self.leader, self._deposed, self._trust)
 
     async def _deposed(self, number: int) -> None:
         await self.leadership.until(lambda role: role.leader != number)

@@ -23,16 +23,11 @@ from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.coordinator.http.sockets import Connection
 from swarmlet.coordinator.kube.protocol.status import from_catalogue
 from swarmlet.coordinator.kube.responses import failure_response, too_large
+from swarmlet.coordinator.peers.leader_tunnel import LeaderTunnel, copy
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.dialer import dial
-from swarmlet.link.tls import Context
-from swarmlet.model.address import parse_address
-from swarmlet.model.coordinators import CoordinatorRecord
 from swarmlet.model.people import PrincipalRecord, Proof
 from swarmlet.tokens.access import read_token
 
-_PIECE: Final = 64 * 1024
-_PATIENCE_S: Final = 5.0
 #: Marks a request that was passed on, which happens once at most.
 _VIA: Final = "Swarmlet-Relayed"
 #: The headers that are passed on. One that names a user for a proxy must never be among them.
@@ -43,11 +38,9 @@ _HEADERS: Final = frozenset(
 
 
 class KubeRelay(NamedTuple):
-    """The way to the leader; the first three are those of ``Relaying``, and ``people`` reads the store."""
+    """Relays the requests of the users that ``people`` reads from the store."""
 
-    leader: Callable[[], CoordinatorRecord | None]
-    deposed: Callable[[int], Awaitable[object]]
-    trust: Context
+    tunnel: LeaderTunnel
     people: Callable[[], Awaitable[Iterable[PrincipalRecord]]]
 
     async def answer(self, request: web.Request) -> web.StreamResponse:
@@ -55,18 +48,14 @@ class KubeRelay(NamedTuple):
         try:
             await self._admit(request)
             message = await _message(request)
-            leader = self.leader()
-            if leader is None or _VIA in request.headers:
+            if _VIA in request.headers:
                 raise error(Code.NO_LEADER)
-            remote = await self._connect(leader)
+            await self.tunnel.run(lambda remote: _pass_on(request, message, remote))
         except SwarmletError as failure:
             response = failure_response(from_catalogue(failure))
         except web.HTTPRequestEntityTooLarge:
             response = failure_response(too_large(request))
         else:
-            with contextlib.closing(remote.writer), contextlib.suppress(OSError, EOFError):
-                remote.writer.write(message)
-                await wait_for_first(_pass_on(request, remote), self.deposed(leader.number))
             if request.transport is not None:
                 request.transport.close()
             response = web.Response(status=HTTPStatus.SERVICE_UNAVAILABLE)  # nobody reads it
@@ -83,14 +72,6 @@ class KubeRelay(NamedTuple):
         if isinstance(visitor := opener(request), Visitor):
             visitor.proven()
 
-    async def _connect(self, leader: CoordinatorRecord) -> Connection:
-        try:
-            connection = await asyncio.to_thread(dial, parse_address(leader.api), self.trust, _PATIENCE_S)
-        except OSError:
-            raise error(Code.NO_LEADER) from None
-        connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
-        return Connection(*await asyncio.open_unix_connection(sock=connection))
-
 
 async def _message(request: web.Request) -> bytes:
     """Return a request as the leader gets it: the only one of its connection."""
@@ -104,8 +85,9 @@ async def _message(request: web.Request) -> bytes:
     return start.encode(errors="surrogateescape") + b"".join(headers) + b"\r\n" + body
 
 
-async def _pass_on(request: web.Request, remote: Connection) -> None:
-    """Pass on the leader's answer, and what the client sends after an upgrade, until one of them ends."""
+async def _pass_on(request: web.Request, message: bytes, remote: Connection) -> None:
+    """Send a request; pass on the answer, and what the client sends after an upgrade, until one side ends."""
+    remote.writer.write(message)
     head = await remote.reader.readuntil(b"\r\n\r\n")
     if request.transport is None:
         return
@@ -115,11 +97,11 @@ async def _pass_on(request: web.Request, remote: Connection) -> None:
     is_upgraded = head.startswith(b"HTTP/1.1 101")
     with contextlib.closing(local.writer):
         await local.send(head)
-        await wait_for_first(_copy(remote, local), _copy(local, remote if is_upgraded else None))
+        await wait_for_first(copy(remote, local), _pass_requests(local, remote if is_upgraded else None))
 
 
-async def _copy(source: Connection, sink: Connection | None) -> None:
-    with contextlib.suppress(OSError):
-        while data := await source.reader.read(_PIECE):
-            if sink is not None:
-                await sink.send(data)
+async def _pass_requests(local: Connection, remote: Connection | None) -> None:
+    """Pass on what a client sends until it ends. A leader that reads no more may still be answering."""
+    with contextlib.suppress(ConnectionError):
+        await copy(local, remote)
+    await copy(local, None)

@@ -10,22 +10,18 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from swarmlet.coordinator.control.access.roles import Role, role_of
-from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http import answers
 from swarmlet.coordinator.http.sockets import Connection, attended, listening
+from swarmlet.coordinator.peers.leader_tunnel import PATIENCE_S, LeaderTunnel, copy
 from swarmlet.coordinator.peers.messages import AS, HEADER, USER
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.dialer import dial
-from swarmlet.link.tls import Context
-from swarmlet.model.address import parse_address
-from swarmlet.model.coordinators import CoordinatorList, CoordinatorRecord
+from swarmlet.model.coordinators import CoordinatorList
 from swarmlet.system.caller import judge
 
-_PIECE: Final = 64 * 1024
-_PATIENCE_S: Final = 5.0
 _INTRODUCED: Final = b" 204 "
 #: The start of a request for the list of coordinators.
 _LIST_REQUEST: Final = b"GET /v1/coordinators "
@@ -35,25 +31,16 @@ class Relaying:
     """Relays connections to the leader.
 
     Args:
-        leader: Returns the leader, if it is known.
-        deposed: Returns once the coordinator with this number leads no more.
+        tunnel: The way to the leader.
         seen: Returns the list of coordinators, for requests while nobody leads.
-        trust: The TLS context that verifies the leader's certificate.
         key: The shared key by which coordinators recognise each other.
     """
 
     def __init__(
-        self,
-        leader: Callable[[], CoordinatorRecord | None],
-        deposed: Callable[[int], Awaitable[object]],
-        seen: Callable[[], Awaitable[CoordinatorList]],
-        trust: Context,
-        key: str,
+        self, tunnel: LeaderTunnel, seen: Callable[[], Awaitable[CoordinatorList]], key: str
     ) -> None:
-        self._leader = leader
-        self._deposed = deposed
+        self._tunnel = tunnel
         self._seen = seen
-        self._trust = trust
         self._key = key
 
     @contextlib.asynccontextmanager
@@ -72,10 +59,9 @@ class Relaying:
             caller = judge(writer.get_extra_info("socket"))
             if caller.confined or role_of(caller.uid, os.geteuid()) < Role.ADMIN:
                 raise error(Code.FORBIDDEN, user=str(caller.uid), role="admin")
-            leader = self._leader()
-            if leader is None:
-                raise error(Code.NO_LEADER)
-            await self._relay(leader, Connection(reader, writer), caller.uid)
+            await self._tunnel.run(
+                partial(_join, Connection(reader, writer)), partial(self._introduce, caller.uid)
+            )
         except SwarmletError as failure:
             writer.write(await self._answer_alone(reader, failure))
             with contextlib.suppress(ConnectionError):
@@ -89,78 +75,28 @@ class Relaying:
         """Return the answer to a request that no leader answers."""
         if failure.code == Code.NO_LEADER:
             with contextlib.suppress(TimeoutError, ValueError):
-                async with asyncio.timeout(_PATIENCE_S):
+                async with asyncio.timeout(PATIENCE_S):
                     if (await reader.readline()).startswith(_LIST_REQUEST):
                         return _answer("200 OK", answers.encode(await self._seen()))
         return _answer(f"{answers.status_of(failure)} Refused", answers.body_of(failure))
 
-    async def _relay(self, leader: CoordinatorRecord, local: Connection, uid: int) -> None:
-        """Relay a connection to a leader until one side closes it, or another coordinator leads.
-
-        Only the second condition frees a client from a leader that is silent.
-
-        Raises:
-            SwarmletError: ``SWL-722``: the leader changed before anything was passed on, or does not answer.
-        """
-        begun = asyncio.Event()
-        joined = asyncio.ensure_future(self._join(leader, local, uid, begun))
-        deposed = asyncio.ensure_future(self._deposed(leader.number))
-        try:
-            await asyncio.wait({joined, deposed}, return_when=asyncio.FIRST_COMPLETED)
-            if joined.done():
-                joined.result()
-            elif not begun.is_set():
-                raise error(Code.NO_LEADER)
-        finally:
-            await cancel_all((joined, deposed))
-
-    async def _join(
-        self, leader: CoordinatorRecord, local: Connection, uid: int, begun: asyncio.Event
-    ) -> None:
-        remote = await self._connect(leader, uid)
-        begun.set()
-        try:
-            await asyncio.gather(
-                _copy_stream(local.reader, remote.writer), _copy_stream(remote.reader, local.writer)
-            )
-        finally:
-            remote.writer.close()
-
-    async def _connect(self, leader: CoordinatorRecord, uid: int) -> Connection:
-        """Return a connection on which the leader answers a user of this machine.
-
-        Raises:
-            SwarmletError: ``SWL-722``: the leader does not answer.
-        """
-        try:
-            connection = await asyncio.to_thread(dial, parse_address(leader.api), self._trust, _PATIENCE_S)
-        except OSError:
-            raise error(Code.NO_LEADER) from None
-        connection.setblocking(False)  # noqa: FBT003 - the parameter has no name
-        remote = Connection(*await asyncio.open_unix_connection(sock=connection))
-        request = f"GET {AS} HTTP/1.1\r\nHost: {leader.api}\r\n{HEADER}: {self._key}\r\n{USER}: {uid}\r\n\r\n"
-        is_accepted = False
-        try:
-            remote.writer.write(request.encode())
-            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
-                async with asyncio.timeout(_PATIENCE_S):
-                    answer = await remote.reader.readuntil(b"\r\n\r\n")
-                is_accepted = _INTRODUCED in answer.split(b"\r\n", 1)[0]
-        finally:
-            if not is_accepted:
-                remote.writer.close()
-        if not is_accepted:
-            raise error(Code.NO_LEADER)
-        return remote
+    async def _introduce(self, uid: int, remote: Connection) -> bool:
+        """Return whether the leader will answer a user of this machine on a connection."""
+        request = f"GET {AS} HTTP/1.1\r\nHost: leader\r\n{HEADER}: {self._key}\r\n{USER}: {uid}\r\n\r\n"
+        remote.writer.write(request.encode())
+        async with asyncio.timeout(PATIENCE_S):
+            answer = await remote.reader.readuntil(b"\r\n\r\n")
+        return _INTRODUCED in answer.split(b"\r\n", 1)[0]
 
 
-async def _copy_stream(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
-    """Copy all data from a source to a sink, and then its end."""
-    while data := await source.read(_PIECE):
-        sink.write(data)
-        await sink.drain()
+async def _join(local: Connection, remote: Connection) -> None:
+    await asyncio.gather(_copy_with_end(local, remote), _copy_with_end(remote, local))
+
+
+async def _copy_with_end(source: Connection, sink: Connection) -> None:
+    await copy(source, sink)
     with contextlib.suppress(OSError):
-        sink.write_eof()
+        sink.writer.write_eof()
 
 
 def _answer(status: str, body: bytes) -> bytes:
