@@ -27,12 +27,12 @@ from swarmlet.coordinator.peers.group import Group
 from swarmlet.coordinator.peers.port_relay import Forwarding
 from swarmlet.coordinator.peers.standby import standby
 from swarmlet.coordinator.peers.watchdog import NEEDED_BYTES
-from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DropCoordinator, TakeVote
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.writer import LOOK_FOR_ROOM_S
+from swarmlet.coordinator.wiring import CoordinatorConfig
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address

@@ -11,9 +11,10 @@ from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.host.tasks import EndingTaskGroup
 from swarmlet.coordinator.host.timekeeper import Timekeeper
-from swarmlet.coordinator.service import Coordinator, CoordinatorConfig, Ending
+from swarmlet.coordinator.service import Coordinator, Ending
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.wiring import CoordinatorConfig, Wiring
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.peers.group import Group
@@ -45,7 +46,7 @@ async def decide(means: Means, over: Callable[[], Awaitable[object]]) -> Ending:
             synchronised=clock_is_synchronised,
             leap=clock_recovery.last_leap(config.directory),
         )
-        coordinator = Coordinator(config, keys, store, snapshot, time, tasks, group)
+        coordinator = Coordinator(Wiring(config, keys, store, snapshot, time, tasks, group))
         try:
             async with coordinator.running():
                 return await coordinator.until(over())

@@ -27,9 +27,9 @@ from swarmlet.coordinator.host.listeners import Flood, ListenOptions
 from swarmlet.coordinator.host.tasks import leaves_of, wait_for_first, waits_of
 from swarmlet.coordinator.http.certificates import Own
 from swarmlet.coordinator.http.proxies import Proxies
-from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
 from swarmlet.coordinator.updating.own_program import OwnProgram
+from swarmlet.coordinator.wiring import CoordinatorConfig
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import Address, parse_address

@@ -12,9 +12,10 @@ from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.leader import Means, decide
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
-from swarmlet.coordinator.service import CoordinatorConfig, Ending
+from swarmlet.coordinator.service import Ending
 from swarmlet.coordinator.store.reserve import RESERVE
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.wiring import CoordinatorConfig
 from swarmlet.model import coordinator_paths
 from swarmlet.model.notes import Note
 

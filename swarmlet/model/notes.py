@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from swarmlet.model.problems import ProblemKind
 
@@ -31,10 +30,3 @@ class Note(NamedTuple):
     def __str__(self) -> str:
         detail, step = self.detail and f": {self.detail}", self.step and f"{self.mark} {self.step}"
         return self.summary + detail + step
-
-
-class HasNotes(Protocol):
-    """A part of the coordinator that reports its own problems."""
-
-    def notes(self) -> Iterable[Note]:
-        """Return what is wrong with it now."""

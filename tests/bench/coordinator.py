@@ -16,8 +16,8 @@ import uvloop
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.nodes.lease_grants import Terms
-from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
+from swarmlet.coordinator.wiring import CoordinatorConfig
 
 
 async def _run(directory: str, port: str, heartbeat_ms: str, lease_ms: str) -> None:

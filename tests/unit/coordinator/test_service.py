@@ -21,8 +21,8 @@ from swarmlet.coordinator.authority.bootstrap import authority_files, init_clust
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.scheduling import replica_steps
-from swarmlet.coordinator.service import CoordinatorConfig
 from swarmlet.coordinator.startup import serve
+from swarmlet.coordinator.wiring import CoordinatorConfig
 from swarmlet.errors import SwarmletError
 from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
