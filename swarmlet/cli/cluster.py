@@ -27,6 +27,16 @@ _ADMIN_SETTINGS = frozenset({"data_dir"})
 _NONE: frozenset[str] = frozenset()
 #: The command that a group stands for when it is typed alone.
 _DEFAULT_COMMANDS = {"domains": "ls", "notify": "ls", "offsite": "status", "problems": "ls"}
+#: The headings of ``--help``; each command is under one of them.
+_SECTIONS = {
+    "Common commands": "up deploy apps logs why rollback nodes ui",
+    "Run and manage apps": "run ps start stop restart rm scale update trigger migrate rebalance template",
+    "Monitor and troubleshoot": "problems inspect top events exec cp port-forward notify",
+    "Data and backups": "backup restore volume offsite",
+    "Resources for apps": "domains secret image python",
+    "Users and access": "users login context kubeconfig audit",
+    "Cluster and setup": "cluster down completion",
+}
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -92,6 +102,7 @@ def build() -> Parser:
     """Return the whole parser of ``stratoswarm``."""
     parser = Parser(prog="stratoswarm", description="Start a StratoSwarm cluster and run work on it.")
     parser.equivalents = foreign_commands.CLUSTER
+    parser.sections = _SECTIONS
     parser.add_argument("--version", action="version", version=f"stratoswarm {__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
     _local(
@@ -116,6 +127,7 @@ def build() -> Parser:
         "admin.workloads.deploy.add_deploy",
         "start and update the workloads that a file describes",
     )
+    _apps(commands)
     _domains(commands)
     _images(commands)
     _volumes(commands)
@@ -205,6 +217,20 @@ def build() -> Parser:
     )
     add_completion(commands, parser)
     return parser
+
+
+def _apps(commands: argparse._SubParsersAction[Parser]) -> None:
+    for name, add, text in (
+        ("apps", "admin.workloads.apps.add_apps", "list apps and their status, including stopped apps"),
+        (
+            "rollback",
+            "admin.workloads.scale.add_rollback",
+            "roll back the last update of an app or a service",
+        ),
+        ("backup", "admin.volume_backup.add_backup", "back up an app and its volumes to a file"),
+        ("restore", "admin.volume_restore.add_restore", "restore an app and its volumes from a backup"),
+    ):
+        _admin(commands, name, add, text)
 
 
 def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:

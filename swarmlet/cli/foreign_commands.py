@@ -40,7 +40,6 @@ CLUSTER: Final = {
     "load": _PUSHED,
     "pull": _IMAGE,
     "push": _PUSHED,
-    "rollback": "stratoswarm update revert NAME",
     "rollout": "stratoswarm update status NAME",
     "rename": f"{_STARTED_ANEW}  with another --name",
     "service": "stratoswarm ps",

@@ -44,6 +44,9 @@ class Parser(argparse.ArgumentParser):
     #: Says whether a word is only the first part of a secret, which a mail has broken into lines.
     is_partial: Callable[[str], bool] | None = None
 
+    #: Headings for the help, each with the names of its commands.
+    sections: Mapping[str, str] = MappingProxyType({})
+
     #: Adds the options when they are needed.
     later: Callable[[], None] | None = None
 
@@ -82,7 +85,22 @@ class Parser(argparse.ArgumentParser):
     def format_help(self) -> str:
         """Return the help, with all options."""
         self.fill()
-        return super().format_help()
+        if not self.sections:
+            return super().format_help()
+        formatter, commands = self._get_formatter(), _subparsers(self)
+        formatter.add_usage(self.usage, self._actions, ())
+        formatter.add_text(self.description)
+        listed = {
+            heading: [argparse.Action([], name, help=commands[name].description) for name in names.split()]
+            for heading, names in self.sections.items()
+        }
+        listed["Options"] = [action for action in self._actions if action.option_strings]
+        for heading, actions in listed.items():
+            formatter.start_section(heading)
+            formatter.add_arguments(actions)
+            formatter.end_section()
+        formatter.add_text(f"Run '{self.prog} COMMAND --help' for more information on a command.")
+        return formatter.format_help()
 
     def error(self, message: str) -> NoReturn:
         """Raise the usage error for ``message``, with the command that shows the help."""

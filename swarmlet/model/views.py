@@ -460,6 +460,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     cause: Cause | UnsetType = UNSET  # ``reason`` as data
     condition: str = ""
     listens: bool | None = None
+    dropped: str | UnsetType = UNSET  # ``pruned`` or ``removed``: it is no longer a part of its app
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -28,6 +28,7 @@ _COMPRESSED = frozenset({".gz", ".tgz", ".bz2", ".xz", ".zst", ".zip"})
 def add_backup(parser: Parser) -> None:
     """Add the options of ``volume backup``."""
     add_common(parser)
+    parser.epilog = "To back up the cluster itself, use 'stratoswarm cluster backup'."
     parser.add_argument("app", metavar="APP", help="the application, or a workload that belongs to none")
     parser.add_argument(
         "target",

@@ -18,6 +18,7 @@ from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions
 def add_restore(parser: Parser) -> None:
     """Add the options of ``volume restore``."""
     add_common(parser)
+    parser.epilog = "To restore the cluster itself, use 'stratoswarm cluster restore'."
     parser.add_argument(
         "file",
         metavar="FILE",

@@ -127,6 +127,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         cause=status.cause,
         condition=status.condition,
         listens=status.listens,
+        dropped=workload.rollout.dropped or UNSET,
     )
 
 

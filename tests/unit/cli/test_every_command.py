@@ -132,6 +132,10 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "update pause": [[SERVICE]],
     "update resume": [["-d", SERVICE]],
     "update revert": [["-d", SERVICE]],
+    "rollback": [["-d", SERVICE], [SAID]],
+    "apps": [[]],
+    "backup": [[WORKLOAD]],
+    "restore": [[EXAMPLE]],
     "trigger": [[SERVICE]],
     "migrate": [["-d", SERVICE, "--to", OTHER, "--replica", "0"]],
     "why": [[WORKLOAD], [SERVICE]],
@@ -313,6 +317,7 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
         "start",
         "rm",
     }
+    idle |= {"backup", "restore", "rollback"}  # as the commands that they stand for
     assert done >= set(ASKED) - idle, "each was seen to work, where there was something to do"
 
 

@@ -1,4 +1,4 @@
-"""``stratoswarm scale``, ``restart``, ``update``, ``trigger`` and ``migrate``: changes of workloads."""
+"""``stratoswarm scale``, ``restart``, ``update``, ``rollback``, ``trigger`` and ``migrate``."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from swarmlet.client.progress import in_window, stayed, why_taken_back, why_wait
 from swarmlet.client.rollout import until_settled
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.membership import NodeState
+from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -131,6 +132,49 @@ def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Rend
         render.out(_status(item))
         return Exit.DONE
     return _follow(item, args, api, render)
+
+
+def add_rollback(parser: Parser) -> None:
+    """Add the options of ``rollback``."""
+    add_common(parser)
+    parser.epilog = (
+        "For an app, only the services that its last update changed are rolled back. Data in volumes is not"
+        " rolled back. A second rollback undoes the first."
+    )
+    parser.add_argument("workload", metavar="NAME", help="an app, or one service as SERVICE or APP/SERVICE")
+    parser.add_argument(
+        "--to", type=whole, metavar="N", help="roll a service back to this version; see  update history"
+    )
+    _add_waiting(parser)
+    parser.set_defaults(run=rollback)
+
+
+def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Roll back a service, or the services that the last update of an app changed."""
+    name = args.workload
+    apps = set() if "/" in name else {name, to_node_name(name)} - {""}
+    items = api.workloads.list().items
+    services = [item for item in items if item.spec.app in apps and not ends_by_itself(item.spec)]
+    if len(services) < 2:
+        args.workload = services[0].workload_id if services else name
+        return steer(UpdateAction.REVERT, args, api, render)
+    if args.to is not None:
+        detail = f"--to needs one service, because each service of {name} has its own version numbers"
+        raise usage_error(detail, f"stratoswarm rollback {name}/SERVICE --to {args.to}")
+    updated = applications.last_updated(services, api)
+    if not updated:
+        raise usage_error(f"{name} has no earlier version to roll back to", "stratoswarm deploy FILE")
+    started: dict[str, WorkloadView] = {}
+
+    def revert(ref: str) -> None:
+        started[ref] = api.workloads.steer_update(ref, SteerRequest(action=UpdateAction.REVERT))
+
+    def follow(ref: str) -> None:
+        _follow(started[ref], args, api, render)
+
+    # All start before the first wait, so that Ctrl-C does not leave the app half rolled back.
+    code = with_each(updated, revert, render)
+    return max(code, with_each([*started], follow, render))
 
 
 def add_status(parser: Parser) -> None:

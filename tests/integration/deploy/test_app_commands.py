@@ -1,0 +1,81 @@
+"""The commands that users guess: ``apps``, ``rollback``, ``backup`` and ``restore``."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+
+import pytest
+
+from tests.integration.data.test_backups import cluster, says
+from tests.integration.data.test_recovery import deploy, service
+from tests.integration.harness import World, eventually, free_port
+
+pytestmark = pytest.mark.timeout(240)
+
+
+def states(world: World) -> dict[str, str]:
+    return {one["name"]: one["state"] for one in world.view("apps")["items"]}
+
+
+def test_a_rollback_undoes_only_the_last_update_of_an_app(world: World) -> None:
+    names = ("db", "api", "shop")
+
+    def release(*words: str) -> None:
+        plain = service("a", data=False)
+        deploy(world, "shop", **{name: plain | {"env": {"V": words[at]}} for at, name in enumerate(names)})
+
+    def after_rollback(*words: str) -> str:
+        world.stratoswarm_ok("rollback", *words)
+        return " ".join(world.workload(name)["spec"]["env"]["V"] for name in names)
+
+    cluster(world, "a")
+    release("old", "old", "old")
+    assert "no earlier version" in world.stratoswarm("rollback", "shop").stderr
+    release("new", "old", "old")
+    release("new", "new", "new")
+    assert after_rollback("shop") == "new old old"
+    assert after_rollback("shop") == "new new new"
+    assert after_rollback("shop/shop") == "new new old"
+    assert after_rollback("shop") == "new old old"
+    assert "shop/SERVICE --to 1" in world.stratoswarm("rollback", "shop", "--to", "1").stderr
+    assert after_rollback("db", "--to", "1") == "old old old"
+    assert world.stratoswarm("rollback", "nothing").returncode == 5
+
+
+def test_apps_shows_the_true_state_from_deployment_to_restore(world: World) -> None:
+    cluster(world, "a")
+    assert "no apps yet" in world.stratoswarm("apps").stderr
+    file = deploy(world, "git", db=service("a"), old=service("a", data=False))
+    file.write_text(file.read_text().replace('"old"', '"web"'))
+    world.stratoswarm_ok("deploy", str(file), "--prune")
+    world.stratoswarm_ok("run", "--wait", "--", "true")
+    assert world.stratoswarm_ok("apps").split()[6:] == ["git", "running", "2/2", "a", "-", "-"]
+    world.stratoswarm_ok("backup", "git", backup := str(world.directory / "git.tar"))
+    world.stratoswarm_ok("stop", "web")
+    assert states(world) == {"git": "partly-stopped"}
+    world.stratoswarm_ok("stop", "--app", "git")
+    assert states(world) == {"git": "stopped"}
+    world.stratoswarm_ok("rm", "git", "--volumes", "--yes")
+    assert states(world) == {}
+    world.stratoswarm_ok("restore", backup)
+    says(world, "db", "starts: a a.")
+    world.stratoswarm_ok("run", "-d", "--name", "crash", "--restart", "always", "--", "false")
+    eventually(lambda: states(world) == {"crash": "restarting", "git": "running"}, "the crash shows")
+
+
+def test_a_restricted_user_lists_and_rolls_back_only_her_own_apps(world: World) -> None:
+    cluster(world, "a")
+    deploy(world, "git", db=service("a"))
+    world.stratoswarm_ok("nodes", "label", "a", "team=a")
+    world.stratoswarm_ok("cluster", "api", "on", f"127.0.0.1:{free_port()}")
+    access = world.stratoswarm_ok("users", "token", "bo", "--role", "operator", "--on", "team=a", "--access")
+    as_bo = partial(world.stratoswarm, admin=False, STRATOSWARM_ACCESS=access.strip())
+    file = world.directory / "blog.yaml"
+    for word in ("old", "new"):
+        web = service("a", data=False) | {"env": {"V": word}}
+        file.write_text(json.dumps({"app": "blog", "workloads": {"web": web, "api": web}}))
+        assert as_bo("deploy", str(file)).returncode == 0
+    assert as_bo("apps", "-o", "name").stdout == "blog\n"
+    assert as_bo("rollback", "blog").stdout.count("version 1") == 2
+    assert as_bo("rollback", "git").returncode == 5
