@@ -206,7 +206,7 @@ class Code:
     )
     TOKEN_USED_UP: Final = _entry(
         "SWL-106", RefusedError, Exit.REFUSED,
-        "the token {jti} has no use left ({uses} of {max_uses} used)",
+        "the token {jti} is used up ({uses} of {max_uses} used)",
         _NOTHING_HERE, _MINT,
     )
     TOKEN_NETWORK: Final = _entry(
@@ -227,7 +227,7 @@ class Code:
     JOIN_THROTTLED: Final = _entry(
         "SWL-110", RefusedError, Exit.REFUSED,
         "too many joins from {seen} failed, so the cluster refuses joins from there for {seconds} s",
-        _NOTHING_HERE, "wait {seconds} s and join again with a good token",
+        _NOTHING_HERE, "wait {seconds} s and join again with a valid token",
     )
     NODE_BLOCKED: Final = _entry(
         "SWL-111", RefusedError, Exit.REFUSED,
@@ -327,12 +327,12 @@ class Code:
     GROUP_TOKEN_EXPIRED: Final = _entry(
         "SWL-128", RefusedError, Exit.REFUSED,
         "the token of this machine's group expired {ago} ago ({at})",
-        "this machine is no node", "put a new one into the launch template; " + _MINT + " --ephemeral",
+        "this machine has not joined", "put a new token into the launch template; " + _MINT + " --ephemeral",
     )
     GROUP_FULL: Final = _entry(
         "SWL-129", RefusedError, Exit.FAILED,
-        "the token {jti} admits {max_uses} node(s) at a time, and has as many",
-        "this machine is no node yet; its service tries again, if the agent runs as one",
+        "the token {jti} admits {max_uses} node(s) at a time, and that limit is reached",
+        "this machine has not joined yet; the agent retries if it runs as a service",
         _MINT + " --ephemeral --uses N",
     )
     # ---- 2xx network and trust
@@ -361,7 +361,7 @@ class Code:
     )
     NAME_UNRESOLVED: Final = _entry(
         "SWL-204", UnreachableError, Exit.UNREACHABLE,
-        "the name {host} has no address: {detail}",
+        "the host name {host} cannot be resolved: {detail}",
         _NOTHING_HERE, "check the name, or give the address as --cluster IP:PORT",
     )
     TIMED_OUT: Final = _entry(
@@ -395,7 +395,7 @@ class Code:
     SUPERSEDED: Final = _entry(
         "SWL-210", PeerError, Exit.FAILED,
         "another device or process connected to {address} with this node's identity",
-        "the work of this node goes on", "make sure that no copy of the data directory is in use elsewhere",
+        "the workloads on this node keep running", "make sure that no copy of the data directory is in use elsewhere",
     )
     CERTIFICATE_INVALID: Final = _entry(
         "SWL-211", RefusedError, Exit.REFUSED,
@@ -412,23 +412,23 @@ class Code:
     )
     GRACE_OVER: Final = _entry(
         "SWL-213", RefusedError, Exit.REFUSED,
-        "this device was away for too long to come back by itself: {detail}",
-        "the device kept its identity and goes on asking the cluster",
+        "this node was offline for too long to reconnect automatically: {detail}",
+        "the node kept its identity and keeps retrying",
         "on the coordinator run  stratoswarm nodes readmit {name}; or here  swarmlet leave --force  and join with a new"
         " token",
     )
     NODE_UNKNOWN: Final = _entry(
         "SWL-214", RefusedError, Exit.REFUSED,
         "the cluster does not know this node at the moment: {detail}",
-        "the node kept its identity, its work goes on, and it asks again",
+        "the node kept its identity, its workloads keep running, and it retries",
         "on the coordinator  stratoswarm nodes ls --all",
     )
     COORDINATOR_OUTRANKED: Final = _entry(
         "SWL-215", RefusedError, Exit.REFUSED,
-        "the coordinator at {address} is a former one: the cluster was restored elsewhere since",
-        "the node takes no work from it, its work goes on, and it looks for the restored cluster",
-        "start the restored coordinator: stratoswarm up  there; if that one is lost for good, update the"
-        " former one and run  stratoswarm cluster recover  on its machine",
+        "the coordinator at {address} has been replaced: the cluster was restored elsewhere since",
+        "the node ignores that coordinator, its workloads keep running, and it looks for the restored cluster",
+        "start the restored coordinator: stratoswarm up  there; if that one is lost permanently, update the former one"
+        " and run  stratoswarm cluster recover  on its machine",
     )
     NODE_RESTORED_ELSEWHERE: Final = _entry(
         "SWL-216", RefusedError, Exit.REFUSED,
@@ -486,13 +486,14 @@ class Code:
     JOURNAL_DAMAGED: Final = _entry(
         "SWL-309", StateError, Exit.FAILED,
         "both copies of the assignment journal are damaged: {detail}",
-        "containers go on, processes had ended with the agent, and the agent kept the damaged files beside the new ones",
+        "containers keep running, processes stopped with the agent, and the agent kept the damaged files beside the new"
+        " ones",
         "do nothing if the node reaches the coordinator, which sends the assignments again",
     )
     IDENTITY_NOT_REMOVED: Final = _entry(
         "SWL-310", StateError, Exit.FAILED,
         "{told}, but the agent could not remove the identity of this device from {path}: {detail}",
-        "the identity is still there, and the work of this node has ended",
+        "the identity is still there, and the workloads on this node have stopped",
         "make {path} writable, then run  swarmlet leave  again",
     )
     DATA_DIR_OWNER: Final = _entry(
@@ -518,7 +519,7 @@ class Code:
     DISK_SHORT: Final = _entry(
         "SWL-314", LocalError, Exit.FAILED,
         "the disk that holds {path} is full: {detail}",
-        "running workloads go on; a workload that you stop ends and frees its space",
+        "workloads keep running; stopping a workload frees its space",
         "free some space, or stop the workload that fills the disk (stratoswarm stop NAME); --max-storage-gb limits all"
         " workloads together",
     )
@@ -532,26 +533,26 @@ class Code:
     PROGRAM_DAMAGED: Final = _entry(
         "SWL-320", LocalError, Exit.FAILED,
         "{path} is not the program that was signed: {detail}",
-        "the version that ran goes on",
+        "the current version keeps running",
         "take the file and its .sig from the release again, or build them again:  make programs",
     )
     UPDATE_REFUSED: Final = _entry(
         "SWL-321", RefusedError, Exit.REFUSED,
-        "{program} does not take version {version}: {detail}",
-        "the version that ran goes on",
+        "{program} refused version {version}: {detail}",
+        "the current version keeps running",
         "{hint}",
     )
     UPDATE_NOT_INSTALLED: Final = _entry(
         "SWL-322", LocalError, Exit.FAILED,
         "version {version} cannot be installed in {path}: {detail}",
-        "the version that ran goes on, and nothing is left of the new one",
-        "solve that on the device, then ask for the update again",
+        "the current version keeps running, and nothing is left of the new one",
+        "fix that on the node, then retry the update",
     )
     UPDATE_UNDER_WAY: Final = _entry(
         "SWL-323", LocalError, Exit.FAILED,
-        "an update to version {version} is under way there",
-        "that update goes on",
-        "wait until it has ended, which takes some minutes at most",
+        "an update to version {version} is already in progress",
+        "that update continues",
+        "wait until the update finishes, which takes a few minutes at most",
     )
     NO_SERVICE_MANAGER: Final = _entry(
         "SWL-330", LocalError, Exit.FAILED,
@@ -560,18 +561,18 @@ class Code:
     )
     AT_BOOT_IN_CONTAINER: Final = _entry(
         "SWL-331", UsageError, Exit.USAGE,
-        "--at-boot is not for a container: the restart policy of its engine starts it at boot",
+        "--at-boot does not work in a container: the restart policy of its engine starts it at boot",
         _NOTHING_HERE, "the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
     )
     SECOND_BESIDE_IT: Final = _entry(
         "SWL-332", UsageError, Exit.USAGE,
-        "this machine has a {thing} already, {where}, and --at-boot starts no second one beside it",
+        "this machine has a {thing} already, {where}, and --at-boot cannot start a second one",
         _NOTHING_HERE, "{hint}",
     )
     NOT_INSTALLED: Final = _entry(
         "SWL-333", LocalError, Exit.FAILED,
         "{what} cannot be installed: {detail}",
-        "nothing of it is left", "make room there or let this user write there, then run the same command again",
+        "the partial installation was removed", "free some space there or let this user write there, then run the same command again",
     )
     SERVICE_FAILED: Final = _entry(
         "SWL-334", LocalError, Exit.FAILED,
@@ -581,22 +582,22 @@ class Code:
     SERVICE_MANAGER_REFUSED: Final = _entry(
         "SWL-335", LocalError, Exit.FAILED,
         "the command  {command}  failed: {detail}",
-        "all data stay", "solve that, then run the same command again",
+        "all data is kept", "fix that, then run the same command again",
     )
     SERVICE_OF_ANOTHER: Final = _entry(
         "SWL-336", LocalError, Exit.FAILED,
         "{path} starts a service of this name, and Swarmlet did not write it",
-        _NOTHING_HERE, "go on with that service, or stop it, remove the file and run the same command again",
+        _NOTHING_HERE, "keep using that service, or stop it, remove the file and run the same command again",
     )
     NOT_REMOVED: Final = _entry(
         "SWL-337", LocalError, Exit.FAILED,
         "{path} cannot be removed: {detail}",
-        "what was removed before stays removed", "solve that, then run the same command again",
+        "what was removed before stays removed", "fix that, then run the same command again",
     )
     OUT_OF_FILES: Final = _entry(
         "SWL-338", LocalError, Exit.FAILED,
-        "this program has as many open files as it may have",
-        "what the cluster has accepted goes on", "close some files, or raise the limit:  ulimit -n 65536",
+        "this program has reached its limit of open files",
+        "workloads that the cluster has accepted keep running", "close some files, or raise the limit:  ulimit -n 65536",
     )
     # ---- 4xx usage and configuration
     USAGE: Final = _entry(
@@ -626,7 +627,7 @@ class Code:
     )
     FILE_FAULTS: Final = _entry(
         "SWL-405", UsageError, Exit.USAGE,
-        "{file} cannot be deployed; found {count} wrong:{problems}",
+        "{file} cannot be deployed; found {count} to fix:{problems}",
         NOTHING, "{hint}",
     )
     NO_PACKAGES: Final = _entry(
@@ -636,7 +637,7 @@ class Code:
     )
     NEEDS_LINUX: Final = _entry(
         "SWL-407", UsageError, Exit.USAGE,
-        "{feature} needs Linux: {system} can be no node or coordinator yet",
+        "{feature} needs Linux: {system} cannot be a node or a coordinator yet",
         NOTHING, "run it on Linux; here stratoswarm works with a cluster on another machine, after  stratoswarm login INVITATION",
     )
     # ---- 5xx workloads
@@ -649,8 +650,8 @@ class Code:
         "SWL-501", WorkError, Exit.FAILED,
         "the command {command} does not exist {location}",
         "nothing else was started",
-        "check the path of the command, or give the full one; --source brings a program of your machine;"
-        " for a process,  --constraint name==NODE  chooses a node that has it",
+        "check the path of the command, or give the full one; --source uploads a program from your machine; for a"
+        " process,  --constraint name==NODE  chooses a node that has it",
     )
     IMAGE_NOT_FOUND: Final = _entry(
         "SWL-502", WorkError, Exit.FAILED,
@@ -691,18 +692,18 @@ class Code:
     )
     OUTPUT_UNREACHABLE: Final = _entry(
         "SWL-509", WorkError, Exit.UNREACHABLE,
-        "the output of {workload} cannot be read from the node {node}: {detail}",
+        "the logs of {workload} cannot be read from the node {node}: {detail}",
         "the workload itself did not change", "stratoswarm nodes inspect {node}",
     )
     COMMAND_FORBIDDEN: Final = _entry(
         "SWL-510", WorkError, Exit.FAILED,
         "the command cannot be run {location}: {detail}",
-        "nothing else was started", "correct that {location}, or in the files that you brought, or run another command",
+        "nothing else was started", "correct that {location}, or in the files that you uploaded, or run another command",
     )
     WAIT_OVER: Final = _entry(
         "SWL-511", WorkError, Exit.TIMED_OUT,
         "{workload} is still {state} after {seconds} s",
-        "{workload} goes on", "stratoswarm inspect {workload}, or  stratoswarm {command} {workload}",
+        "{workload} was not stopped", "stratoswarm inspect {workload}, or  stratoswarm {command} {workload}",
     )
     NOT_STARTED: Final = _entry(
         "SWL-512", WorkError, Exit.FAILED,
@@ -711,16 +712,18 @@ class Code:
     )
     OUTPUT_INCOMPLETE: Final = _entry(
         "SWL-584", NotFoundError, Exit.NOT_FOUND,
-        "a part of the output of {workload} is gone: {detail}",
+        "some logs of {workload} are gone: {detail}",
         "the cluster still knows how the workload ended",
-        "stratoswarm logs {workload}  shows the rest; next time let the cluster keep it longer, as by  logs: {{keep: 1d}}",
+        "stratoswarm logs {workload}  shows the rest; next time let the cluster keep logs longer, for example with"
+        "  logs: {{keep: 1d}}",
     )
     OUTPUT_GONE: Final = _entry(
         "SWL-513", NotFoundError, Exit.NOT_FOUND,
-        "the output of {workload} is gone: the agent on {node} kept it in memory, and has restarted since or needed the"
-        " room",
+        "the logs of {workload} are gone: the agent on {node} kept them in memory, and has restarted since or needed"
+        " the space",
         "the cluster still knows how the workload ended",
-        "stratoswarm inspect {workload};  next time save the output while it runs:  stratoswarm logs -f NAME > FILE",
+        "stratoswarm inspect {workload};  next time save the logs while the workload runs:  stratoswarm logs -f NAME >"
+        " FILE",
     )
     OTHER_PROCESSOR: Final = _entry(
         "SWL-514", WorkError, Exit.FAILED,
@@ -735,7 +738,7 @@ class Code:
     OVERTAKEN: Final = _entry(
         "SWL-516", WorkError, Exit.FAILED,
         "somebody else changed {workload} after you: it becomes version {theirs}, yours was {version}",
-        "the later change goes on", "stratoswarm inspect {workload}",
+        "the later change continues", "stratoswarm inspect {workload}",
     )
     UPDATE_PAUSED: Final = _entry(
         "SWL-517", WorkError, Exit.FAILED,
@@ -744,8 +747,8 @@ class Code:
     )
     NODE_UNREACHABLE: Final = _entry(
         "SWL-518", WorkError, Exit.UNREACHABLE,
-        "the node {node} cannot be asked for that: {detail}",
-        "what runs there goes on", "stratoswarm nodes inspect {node}",
+        "the node {node} cannot handle this request: {detail}",
+        "the workloads on that node were not changed", "stratoswarm nodes inspect {node}",
     )
     PORT_CLOSED: Final = _entry(
         "SWL-519", WorkError, Exit.UNREACHABLE,
@@ -760,48 +763,48 @@ class Code:
     CONTENT_MISSING: Final = _entry(
         "SWL-521", WorkError, Exit.FAILED,
         "the file {digest} cannot be had from the coordinator: {detail}",
-        "nothing was started", "deploy the workload again: that brings its files anew",
+        "nothing was started", "deploy the workload again: that uploads its files",
     )
     CONTENT_DAMAGED: Final = _entry(
         "SWL-522", UsageError, Exit.USAGE,
         "the file {digest} came damaged: it is {found}",
-        "nothing of it was kept", "run the same command again; did the file change meanwhile?",
+        "the file was discarded", "run the same command again; did the file change meanwhile?",
     )
     CONTENT_REFUSED: Final = _entry(
         "SWL-523", WorkError, Exit.FAILED,
         "what was brought for {path} cannot be put there: {detail}",
-        "nothing was started", "correct what is brought, and deploy the workload again",
+        "nothing was started", "correct the uploaded files, and deploy the workload again",
     )
     MOVE_FAILED: Final = _entry(
         "SWL-524", WorkError, Exit.FAILED,
         "{workload} did not move: {reason}",
-        "the replica goes on where it is", "stratoswarm logs --previous {workload},  or choose another node",
+        "the replica keeps running on its current node", "stratoswarm logs --previous {workload},  or choose another node",
     )
     PORT_PUBLISHED: Final = _entry(
         "SWL-530", UsageError, Exit.USAGE,
-        "port {port} of the coordinator leads to {workload} already",
+        "port {port} of the coordinator is already published for {workload}",
         NOTHING, "publish another port, or  stratoswarm stop {workload}",
     )
     PORT_SHARED: Final = _entry(
         "SWL-533", UsageError, Exit.USAGE,
-        "{workload} cannot listen on port {port} of {node}: the cluster itself does, to publish it on that machine",
+        "{workload} cannot listen on port {port} of {node}: the cluster itself uses that port to publish the workload",
         NOTHING, "-p {port}:OTHER  with the program on port OTHER, or  -p {port}:  with it on $SWARM_PORT",
     )
     PORT_NOT_OPEN: Final = _entry(
         "SWL-549", WorkError, Exit.FAILED,
-        "{workload} cannot be reached as asked: {ports}",
-        "the workload stays, and the cluster goes on trying to open the port",
-        "free the port, or publish another one; to look again:  stratoswarm why {workload}",
+        "{workload} cannot be reached on its published ports: {ports}",
+        "the workload stays, and the cluster keeps trying to open the port",
+        "free the port, or publish another one; to check again:  stratoswarm why {workload}",
     )
     PROXY_NOT_SERVING: Final = _entry(
         "SWL-551", WorkError, Exit.FAILED,
         "the proxy serves no domain: {detail}",
-        "it stays, and goes on trying",
-        "mend that, and look again:  stratoswarm domains ls;  its output:  stratoswarm logs domains",
+        "the proxy keeps trying",
+        "fix that, and check again:  stratoswarm domains ls;  see its logs:  stratoswarm logs domains",
     )
     PORT_ITSELF: Final = _entry(
         "SWL-534", LocalError, Exit.FAILED,
-        "port {port} is that of {workload} itself, which runs on this machine and can be reached there",
+        "port {port} is in use by {workload} itself, which runs on this machine and can be reached there",
         NOTHING, "for another port  stratoswarm port-forward {workload} :{port}",
     )
     PORT_NOT_LENT: Final = _entry(
@@ -817,17 +820,17 @@ class Code:
     NEW_PRIVILEGES: Final = _entry(
         "SWL-553", RefusedError, Exit.REFUSED,
         "{workload} asks for access to its host that it does not have yet: {privileges}",
-        "nothing was changed", "if you trust it with the whole device, deploy it again with --privileged",
+        "nothing was changed", "if you trust it with the whole node, deploy it again with --privileged",
     )
     PRIVILEGED_APP: Final = _entry(
         "SWL-554", RefusedError, Exit.REFUSED,
-        "{name} has privileged access to its host, so only an administrator may deploy, change or enter it",
+        "{name} has privileged access to its host, so only an administrator may deploy, change or exec into it",
         "nothing was changed", "ask an administrator; while it runs, you can restart it, stop it and read its logs",
     )
     GPU_UNAVAILABLE: Final = _entry(
         "SWL-560", WorkError, Exit.FAILED,
         "the node {node} cannot give it the GPUs that it asks for: {detail}",
-        "nothing was started", "mend that on {node};  swarmlet profile-hardware  there shows its GPUs",
+        "nothing was started", "fix that on {node};  swarmlet profile-hardware  there shows its GPUs",
     )
     GPU_TOOLKIT_MISSING: Final = _entry(
         "SWL-561", WorkError, Exit.FAILED,
@@ -840,7 +843,7 @@ class Code:
         "SWL-548", WorkError, Exit.FAILED,
         "the node {node} cannot run programs that work brings: its data directory is mounted noexec",
         "nothing was started",
-        "on {node}: mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
+        "on {node}: mount it without noexec, or set SWARM_DATA_DIR; in a systemd unit name it in ExecPaths=",
     )
     DEVICE_MISSING: Final = _entry(
         "SWL-555", WorkError, Exit.FAILED,
@@ -850,7 +853,7 @@ class Code:
     PACKAGES_MISSING: Final = _entry(
         "SWL-531", WorkError, Exit.FAILED,
         "it was brought without Python packages for {interpreter}",
-        "nothing was started", "deploy the workload again: that brings them for every interpreter that nodes have now",
+        "nothing was started", "deploy the workload again: that uploads packages for every interpreter that nodes have now",
     )
     WHEEL_DAMAGED: Final = _entry(
         "SWL-532", WorkError, Exit.FAILED,
@@ -860,18 +863,18 @@ class Code:
     EXEC_NOT_ALLOWED: Final = _entry(
         "SWL-525", WorkError, Exit.FAILED,
         "the owner of the node {node} does not allow commands inside its workloads",
-        "{workload} runs on as before",
-        "set SWARM_ALLOW_EXEC=true for the agent on {node} and start the agent again",
+        "{workload} keeps running",
+        "set SWARM_ALLOW_EXEC=true for the agent on {node} and restart the agent",
     )
     EXEC_CUT_OFF: Final = _entry(
         "SWL-526", WorkError, Exit.UNREACHABLE,
-        "the command inside {workload} did not come to its end: {detail}",
-        "what it did until then stays done", "stratoswarm inspect {workload}",
+        "the command inside {workload} was interrupted: {detail}",
+        "changes that the command made are not undone", "stratoswarm inspect {workload}",
     )
     COPY_FAILED: Final = _entry(
         "SWL-527", WorkError, Exit.FAILED,
         "{path} in {workload} cannot be copied: {detail}",
-        "what was copied until then stays",
+        "files that were already copied are kept",
         "{hint}",
     )
     OUTPUT_NOT_KEPT: Final = _entry(
@@ -886,7 +889,7 @@ class Code:
     )
     OUTPUTS_AWAY: Final = _entry(
         "SWL-564", WorkError, Exit.UNREACHABLE,
-        "the outputs of {workload} are on the node {node}, which cannot be asked for them: {detail}",
+        "the outputs of {workload} are on the node {node}, which cannot send them now: {detail}",
         "the node keeps them until {until}", "stratoswarm nodes inspect {node};  copy them when it is back",
     )
     NO_NODE_FOR_APPLICATION: Final = _entry(
@@ -911,7 +914,7 @@ class Code:
     )
     IMAGE_UNKNOWN: Final = _entry(
         "SWL-536", NotFoundError, Exit.NOT_FOUND,
-        "nobody has pushed an image {name}",
+        "the image {name} has not been pushed",
         NOTHING, "stratoswarm image ls",
     )
     IMAGE_IN_USE: Final = _entry(
@@ -922,7 +925,7 @@ class Code:
     EXPORT_FAILED: Final = _entry(
         "SWL-538", WorkError, Exit.FAILED,
         "the image {image} cannot be read from the container engine at {path}: {detail}",
-        "what was pushed before stays as it is", "{hint}",
+        "previously pushed images are unchanged", "{hint}",
     )
     BUILD_FAILED: Final = _entry(
         "SWL-539", WorkError, Exit.FAILED,
@@ -931,7 +934,7 @@ class Code:
     )
     SECRET_UNKNOWN: Final = _entry(
         "SWL-540", NotFoundError, Exit.NOT_FOUND,
-        "nobody has set a secret {name}",
+        "the secret {name} does not exist",
         NOTHING, "stratoswarm secret set {name}",
     )
     SECRET_IN_USE: Final = _entry(
@@ -946,7 +949,7 @@ class Code:
     )
     TOO_MANY_OBJECTS: Final = _entry(
         "SWL-547", UsageError, Exit.USAGE,
-        "the cluster stores at most {count} objects of kubectl, with {size} together",
+        "the cluster stores at most {count} Kubernetes objects, with {size} in total",
         NOTHING, "kubectl get configmaps --all-namespaces,  then delete those that nothing needs",
     )
     SECRET_UNGIVEN: Final = _entry(
@@ -962,22 +965,22 @@ class Code:
     SECRET_UNSENT: Final = _entry(
         "SWL-544", WorkError, Exit.FAILED,
         "the secret {name} is not on the node yet: {detail}",
-        "it is asked for again", "stratoswarm secret ls",
+        "the node requests it again", "stratoswarm secret ls",
     )
     TRANSFER_INTERRUPTED: Final = _entry(
         "SWL-570", UnreachableError, Exit.UNREACHABLE,
-        "the connection ended while volumes were copied",
-        "no data was changed, and what has arrived is kept", "the same command goes on where this one ended",
+        "the connection was lost while copying volumes",
+        "no data was changed, and what has arrived is kept", "run the same command again to resume",
     )
     NO_ROOM_FOR_COPY: Final = _entry(
         "SWL-571", LocalError, Exit.FAILED,
-        "{path} has no room for the copy: {detail}",
-        "no data was changed", "make room there, or choose another place",
+        "{path} does not have enough space for the copy: {detail}",
+        "no data was changed", "free some space there, or choose another place",
     )
     COPY_UNDER_WAY: Final = _entry(
         "SWL-572", WorkError, Exit.FAILED,
         "{detail}",
-        NOTHING, "try again when that has ended",
+        NOTHING, "try again when that has finished",
     )
     VOLUME_BACKUP_DAMAGED: Final = _entry(
         "SWL-573", UsageError, Exit.USAGE,
@@ -998,40 +1001,40 @@ class Code:
     TRANSFER_FAILED: Final = _entry(
         "SWL-576", WorkError, Exit.FAILED,
         "the volumes cannot be copied: {detail}",
-        "no data was changed, and nothing is half there", "mend that, and run the same command again",
+        "no data was changed, and no volume is partly written", "fix that, and run the same command again",
     )
     RESTORE_OVER_DATA: Final = _entry(
         "SWL-577", UsageError, Exit.USAGE,
-        "this would destroy data that is there: {volumes}",
+        "this would destroy existing data: {volumes}",
         NOTHING, "{hint}",
     )
     DATA_MOVE_FAILED: Final = _entry(
         "SWL-578", WorkError, Exit.FAILED,
         "{name} did not move to {node}: {reason}",
-        "{state}", "mend that, and run the same command again",
+        "{state}", "fix that, and run the same command again",
     )
     RESTORE_UNFINISHED: Final = _entry(
         "SWL-581", WorkError, Exit.FAILED,
         "{name} is not finished: {detail}",
         "the volumes on {nodes} are restored, and what was deployed before runs with them",
-        "mend that, and run the same command again with  --replace",
+        "fix that, and run the same command again with  --replace",
     )
     RESTORE_UNCERTAIN: Final = _entry(
         "SWL-556", UnreachableError, Exit.UNREACHABLE,
-        "{node} went away during {name}, while it put the volumes in place",
+        "{node} went offline during {name}, while it put the volumes in place",
         "each volume there is whole, but may be the restored or the earlier one",
         "when {node} is back, run the same command again with  --replace",
     )
     TRANSFER_FORGOTTEN: Final = _entry(
         "SWL-582", UnreachableError, Exit.UNREACHABLE,
         "the coordinator has restarted during {name}, which may or may not be complete",
-        "the work runs where its newest data is, and no volume is half there",
-        "stratoswarm ps  and  stratoswarm volume ls  show how far it came; the same command does what is left",
+        "the app runs where its newest data is, and no volume is partly written",
+        "stratoswarm ps  and  stratoswarm volume ls  show the current state; run the same command again to finish",
     )
     TRANSFER_CANCELLED: Final = _entry(
         "SWL-585", WorkError, Exit.FAILED,
         "{name} was cancelled",
-        "no volume is half there", "run the same command again if you need it",
+        "no volume is partly written", "run the same command again if you need it",
     )
     RECOVERY_INCOMPLETE: Final = _entry(
         "SWL-565", WorkError, Exit.FAILED,
@@ -1046,47 +1049,50 @@ class Code:
     UPDATE_WAITS: Final = _entry(
         "SWL-588", WorkError, Exit.NO_NODE_FITS,
         "version {version} of {workload} waits: {reason}",
-        "{serves}, and the update goes on by itself when it can",
-        "{first}deploy another version;  or  stratoswarm update revert {workload}  drops this one",
+        "{serves}, and the update continues automatically when it can",
+        "{first}deploy another version;  or  stratoswarm update revert {workload}  cancels this update",
     )
     VOLUME_LOST: Final = _entry(
         "SWL-589", WorkError, Exit.FAILED,
         "the volume {volume} is not on {node} any more ({last})",
-        "the replica waits, so that it does not begin without its data",
-        "stratoswarm volume restore FILE  brings a backup;  stratoswarm volume rm {volume}  lets it begin empty",
+        "the replica waits, so that it does not start without its data",
+        "stratoswarm volume restore FILE  restores a backup;  stratoswarm volume rm {volume}  lets it start empty",
     )
     TRANSFER_TIMEOUT: Final = _entry(
         "SWL-579", WorkError, Exit.TIMED_OUT,
-        "{name} has not ended within {seconds} s: {stage}",
-        "it goes on", "stratoswarm ps",
+        "{name} has not finished within {seconds} s: {stage}",
+        "it continues", "stratoswarm ps",
     )
     COMPOSE_ENGINE_FAILED: Final = _entry(
         "SWL-580", LocalError, Exit.FAILED,
-        "the project cannot be taken from the container engine at {path}: {detail}",
-        "its data is as it was", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
+        "the project cannot be adopted from the container engine at {path}: {detail}",
+        "its data is unchanged", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
     )
     COPY_NOT_EXACT: Final = _entry(
         "SWL-586", WorkError, Exit.FAILED,
         "the copy would lack {losses}",
-        "the original is as it was",
-        "remove what is not needed, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE --replace  go on without it",
+        "the original is unchanged",
+        "remove what is not needed, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE"
+        " --replace  continue without it",
     )
     IMAGE_DIFFERS: Final = _entry(
         "SWL-587", WorkError, Exit.FAILED,
         "{node} cannot get the image that {name} runs as {image}: {detail}",
-        "it runs on, with its data",
-        "on {source}, make sure by  docker tag  that {image} means the image of the container that runs; then  stratoswarm image push {image} , deploy again, and move it",
+        "it keeps running, with its data",
+        "on {source}, use  docker tag  to point {image} at the running container's image; then  stratoswarm image push"
+        " {image} , deploy again, and move it",
     )
     COMPOSE_IMAGE_MOVED: Final = _entry(
         "SWL-583", LocalError, Exit.FAILED,
-        "the service {name} ran with another image than {image} means now, and the cluster cannot ask for the earlier one",
-        "the project and its data are as they were",
-        "docker compose up -d  gives the data to the image of now; adopt the project when that works",
+        "the service {name} ran with a different image than {image} now points to, and the cluster cannot pull the"
+        " earlier one",
+        "the project and its data are unchanged",
+        "docker compose up -d  updates the project to the current image; adopt the project when that works",
     )
     DASK_NOT_STARTED: Final = _entry(
         "SWL-568", WorkError, Exit.FAILED,
         "cannot start Dask: {detail}",
-        "other workloads go on", "{hint}",
+        "other workloads keep running", "{hint}",
     )
     VOLUME_FULL: Final = _entry(
         "SWL-590", WorkError, Exit.FAILED,
@@ -1107,7 +1113,7 @@ class Code:
         "SWL-593", UsageError, Exit.USAGE,
         "this would leave data behind on {node}: {volumes}",
         NOTHING,
-        "{hint};  with  --leave-volumes  the work begins elsewhere with empty volumes",
+        "{hint};  with  --leave-volumes  the workload starts on another node with empty volumes",
     )
     SCRATCH_FULL: Final = _entry(
         "SWL-594", WorkError, Exit.FAILED,
@@ -1118,7 +1124,7 @@ class Code:
     FUNCTION_LATE: Final = _entry(
         "SWL-569", WorkError, Exit.TIMED_OUT,
         "{subject} has not returned on {node} within {seconds} s",
-        "it was ended, and may have done a part of its work", "give it a longer  timeout=",
+        "the call was stopped, and may have done a part of its work", "give it a longer  timeout=",
     )
     NOT_SENT: Final = _entry(
         "SWL-595", UsageError, Exit.USAGE,
@@ -1160,7 +1166,8 @@ class Code:
         "SWL-602", StateError, Exit.FAILED,
         "the cluster database {path} is damaged: {detail}",
         "the coordinator did not start and did not change the file",
-        "move this directory away and run  stratoswarm cluster restore BACKUP; work on the nodes goes on meanwhile",
+        "move this directory away and run  stratoswarm cluster restore BACKUP; workloads on the nodes keep running"
+        " meanwhile",
     )
     CA_KEY_MISSING: Final = _entry(
         "SWL-603", StateError, Exit.FAILED,
@@ -1186,7 +1193,7 @@ class Code:
     )
     TOKEN_TOO_LONG_LIVED: Final = _entry(
         "SWL-607", UsageError, Exit.USAGE,
-        "a token that is valid for {asked} is a risk; without --force 7d is the most",
+        "a token that is valid for {asked} is a risk; without --force the limit is 7d",
         NOTHING, "choose a shorter --expires, or add --force",
     )
     REQUEST_REFUSED: Final = _entry(
@@ -1217,7 +1224,7 @@ class Code:
     CA_EXPIRED: Final = _entry(
         "SWL-613", StateError, Exit.FAILED,
         "the certificate authority cannot sign: its intermediate certificate expired on {at}",
-        "workloads on the nodes go on",
+        "workloads on the nodes keep running",
         "set this machine's clock if it is wrong; else copy the root key {path} back and restart the coordinator, which"
         " makes a new certificate with it",
     )
@@ -1263,13 +1270,13 @@ class Code:
     )
     BACKUP_PASSPHRASE: Final = _entry(
         "SWL-621", StateError, Exit.REFUSED,
-        "the passphrase does not open the keys in {path}",
+        "the passphrase does not decrypt the keys in {path}",
         NOTHING, "run the same command with the passphrase that you gave when you made the backup",
     )
     BACKUP_UNWRITTEN: Final = _entry(
         "SWL-622", StateError, Exit.FAILED,
         "the backup {path} was not written: {detail}",
-        "the cluster goes on, and {kept}", "{hint}",
+        "the cluster continues, and {kept}", "{hint}",
     )
     RESTORE_OCCUPIED: Final = _entry(
         "SWL-623", StateError, Exit.FAILED,
@@ -1279,27 +1286,27 @@ class Code:
     RESTORED_ELSEWHERE: Final = _entry(
         "SWL-624", RefusedError, Exit.REFUSED,
         "this cluster was restored elsewhere, on {machine} at {at}, and its nodes have moved there",
-        "this coordinator decides nothing any more, and {path} still has its data and all keys",
-        "use the cluster on {machine}; here run  stratoswarm down  and delete what is in {path}, but for the"
-        " directory node; to go on here instead, stop the coordinator on {machine} and run"
-        "  stratoswarm cluster recover",
+        "this coordinator no longer manages the cluster, and {path} still has its data and all keys",
+        "use the cluster on {machine}; here run  stratoswarm down  and delete what is in {path}, except the directory"
+        " named node; to continue here instead, stop the coordinator on {machine} and run  stratoswarm cluster recover",
     )
     RESTORE_BESIDE_LIVING: Final = _entry(
         "SWL-625", RefusedError, Exit.REFUSED,
-        "the cluster of this backup still runs at {address}, and a restored copy would end it",
+        "the cluster of this backup still runs at {address}, and a restored copy would shut it down",
         NOTHING,
-        "to try the backup, add  --trial; to move the cluster, run  stratoswarm down  on its coordinators"
-        " first, or add  --force  and stop them before you start this one",
+        "to test the backup, add  --trial; to move the cluster, run  stratoswarm down  on its coordinators first, or"
+        " add  --force  and stop them before you start this one",
     )
     TRIAL_STAYS_ALONE: Final = _entry(
         "SWL-626", RefusedError, Exit.REFUSED,
-        "this is a trial of a backup, which gets no other coordinators",
+        "this is a test restore, which cannot have other coordinators",
         NOTHING, "to use the backup for real, restore it into another directory without  --trial",
     )
     NOT_STARTED_BY_UP: Final = _entry(
         "SWL-627", LocalError, Exit.UNREACHABLE,
-        "the coordinator in {path} runs by  cluster start  (process {pid}), and  down  stops only what  up  started",
-        "it goes on", "press Ctrl-C where it runs, or  kill {pid}",
+        "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  stops only what  up"
+        "  started",
+        "it continues", "press Ctrl-C where it runs, or  kill {pid}",
     )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
@@ -1314,24 +1321,24 @@ class Code:
     )
     COORDINATOR_LOST: Final = _entry(
         "SWL-702", UnreachableError, Exit.UNREACHABLE,
-        "the coordinator on {path} went away before it answered: {detail}",
-        "it may have made the change or not", "when it answers again, look first: {look}",
+        "the coordinator on {path} disconnected before it answered: {detail}",
+        "the change may or may not have been made", "when it answers again, check the result first: {look}",
     )
     COORDINATOR_AWAY: Final = _entry(
         "SWL-703", UnreachableError, Exit.UNREACHABLE,
-        "the coordinator on {path} went away and did not come back in {seconds} s: {detail}",
-        "the work that it had accepted goes on",
-        "on its machine run  stratoswarm up;  look what is done already (stratoswarm ps), then run the same command for"
-        " the rest",
+        "the coordinator on {path} disconnected and did not come back in {seconds} s: {detail}",
+        "workloads that it had accepted keep running",
+        "on its machine run  stratoswarm up;  check what is done already (stratoswarm ps), then run the same command"
+        " for the rest",
     )
     NO_SESSION: Final = _entry(
         "SWL-704", RefusedError, Exit.REFUSED,
-        "this page's session is over, or its address was used before",
+        "this dashboard session has expired, or its link was already used",
         NOTHING, "press Enter where  stratoswarm ui  runs, or run it again, and open the new address",
     )
     UNKNOWN_TOKEN: Final = _entry(
         "SWL-705", RefusedError, Exit.REFUSED,
-        "the cluster does not know who asks: the token is missing, expired, revoked, or another cluster's",
+        "authentication failed: the token is missing, expired, revoked, or another cluster's",
         NOTHING,
         "ask an administrator of the cluster for an invitation (stratoswarm users invite NAME), then run  stratoswarm"
         " login INVITATION",
@@ -1343,7 +1350,7 @@ class Code:
     )
     USER_NOT_FOUND: Final = _entry(
         "SWL-707", NotFoundError, Exit.NOT_FOUND,
-        "no person, robot or token is called {name}",
+        "no user, robot or token is called {name}",
         NOTHING, "stratoswarm users ls",
     )
     USER_EXISTS: Final = _entry(
@@ -1353,13 +1360,13 @@ class Code:
     )
     API_OFF: Final = _entry(
         "SWL-709", UsageError, Exit.USAGE,
-        "the cluster does not answer other machines",
+        "remote access to the cluster is turned off",
         NOTHING,
         "stratoswarm cluster api on  opens port 7947; then invite again",
     )
     INVITATION_OVER: Final = _entry(
         "SWL-710", RefusedError, Exit.REFUSED,
-        "the cluster does not take this invitation: somebody used it, or it is more than an hour old",
+        "the cluster refused this invitation: it was already used, or it is more than an hour old",
         NOTHING,
         "ask for another one:  stratoswarm users invite NAME,  for a browser  stratoswarm ui --link,  for a coordinator"
         "  stratoswarm cluster members add",
@@ -1371,22 +1378,22 @@ class Code:
     )
     OTHER_AUTHORITY: Final = _entry(
         "SWL-712", RefusedError, Exit.REFUSED,
-        "{address} does not prove that it is the cluster that you mean: {detail}",
+        "{address} could not be verified as the expected cluster: {detail}",
         "no code and no token was sent", "check the address, and ask an administrator for a new invitation",
     )
     TOO_MANY_TOKENS: Final = _entry(
         "SWL-713", RefusedError, Exit.REFUSED,
         "too many wrong tokens came from {seen}",
-        NOTHING, "wait {seconds} s, then try again with a good one",
+        NOTHING, "wait {seconds} s, then try again with a valid token",
     )
     SIGNED_IN_UNKNOWN: Final = _entry(
         "SWL-714", RefusedError, Exit.REFUSED,
-        "you have signed in as {name}, and the cluster knows no person with that name",
+        "you have signed in as {name}, and the cluster knows no user with that name",
         NOTHING, "an administrator of the cluster can let you in:  stratoswarm users invite {name} --role viewer",
     )
     OUTSIDE_THE_SCOPE: Final = _entry(
         "SWL-716", RefusedError, Exit.REFUSED,
-        "{user} may use the part of the cluster with the label {scope}, and {action} is for people who may use all of it",
+        "{user} is restricted to nodes with the label {scope}, and {action} needs access to the whole cluster",
         NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {user} ROLE --on all",
     )
     LABEL_OF_A_SCOPE: Final = _entry(
@@ -1396,29 +1403,29 @@ class Code:
     )
     TOO_MANY_WATCHES: Final = _entry(
         "SWL-718", RefusedError, Exit.REFUSED,
-        "{who} {most} watches open, and more are not served",
-        NOTHING, "end a program that watches or follows output, or close a page of the dashboard; then try again",
+        "{who} {most} watches open, which is the limit",
+        NOTHING, "stop a program that watches or follows logs, or close a dashboard tab; then try again",
     )
     KEEPS_SEALED_VALUES: Final = _entry(
         "SWL-719", RefusedError, Exit.REFUSED,
-        "{name} has sealed variables, and a change of {part} could show their values to {user}, who may not exec",
+        "{name} has encrypted variables, and a change of {part} could show their values to {user}, who may not exec",
         NOTHING,
         "apply or deploy its file with all values, or ask an administrator for  stratoswarm users grant {user} operator --exec",
     )
     COORDINATOR_NAME_TAKEN: Final = _entry(
         "SWL-720", WorkError, Exit.FAILED,
         "another coordinator of this cluster is called {name}",
-        NOTHING, "choose another name with --name, or see who there is: stratoswarm cluster members",
+        NOTHING, "choose another name with --name, or list the coordinators: stratoswarm cluster members",
     )
     NOT_THE_LEADER: Final = _entry(
         "SWL-721", UnreachableError, Exit.UNREACHABLE,
-        "{leader} decides for the cluster now, not this coordinator",
-        NOTHING, "ask there ({api}), or run the same command again when one is elected",
+        "{leader} is the cluster's leader now, not this coordinator",
+        NOTHING, "use the leader ({api}), or run the same command again when a leader is elected",
     )
     NO_LEADER: Final = _entry(
         "SWL-722", UnreachableError, Exit.UNREACHABLE,
-        "no coordinator decides for the cluster at the moment",
-        "work goes on where it runs", "run the same command again in a few seconds; if that does not help, start the"
+        "the cluster has no leader at the moment",
+        "workloads keep running", "run the same command again in a few seconds; if that does not help, start the"
         " coordinators that are down: stratoswarm cluster members",
     )
     NO_SUCH_COORDINATOR: Final = _entry(
@@ -1428,7 +1435,7 @@ class Code:
     )
     COORDINATOR_LEADS: Final = _entry(
         "SWL-724", WorkError, Exit.FAILED,
-        "{name} decides for the cluster now, and cannot be removed meanwhile",
+        "{name} is the cluster's leader now, and cannot be removed meanwhile",
         NOTHING, "stratoswarm cluster members handover  and the same command again",
     )
     NO_OTHER_COORDINATORS: Final = _entry(
@@ -1443,49 +1450,49 @@ class Code:
     )
     FEW_COORDINATORS: Final = _entry(
         "SWL-727", UnreachableError, Exit.UNREACHABLE,
-        "fewer coordinators than decide could take what this needs: {detail}",
+        "the files for this change did not reach a majority of coordinators: {detail}",
         NOTHING, "stratoswarm cluster members  shows who answers, then run the same command again",
     )
     COORDINATOR_REMOVED: Final = _entry(
         "SWL-728", RefusedError, Exit.REFUSED,
         "this coordinator was removed from the cluster",
-        "the cluster goes on without it, and {path} still has a copy of everything and all keys",
-        "use the cluster on another coordinator; here run  stratoswarm down  and"
-        " delete what is in {path}, but for the directory node: with that this machine stays a node;"
-        " to make it a coordinator again: stratoswarm cluster members add  on another one",
+        "the cluster continues without it, and {path} still has a copy of everything and all keys",
+        "use the cluster on another coordinator; here run  stratoswarm down  and delete what is in {path}, except the"
+        " directory named node: with that this machine stays a node; to make it a coordinator again: stratoswarm"
+        " cluster members add  on another one",
     )
     COORDINATOR_BEHIND: Final = _entry(
         "SWL-729", WorkError, Exit.FAILED,
-        "{who} does not answer, or lacks some of what was recorded",
+        "{who} does not answer, or has not caught up with the leader",
         NOTHING, "stratoswarm cluster members  shows who is behind; then run the same command again",
     )
     LEADER_CHANGED: Final = _entry(
         "SWL-730", UnreachableError, Exit.UNREACHABLE,
-        "this coordinator stopped deciding for the cluster before the others had confirmed the change",
-        "it may have been recorded or not", "look first, or run the same command again: stratoswarm audit",
+        "this coordinator lost its leadership before the others had confirmed the change",
+        "the change may or may not have been recorded", "run the same command again, or check first: stratoswarm audit",
     )
     JOIN_OCCUPIED: Final = _entry(
         "SWL-731", UsageError, Exit.USAGE,
-        "there is a cluster in {path}, so that this machine cannot be a coordinator of another one",
-        NOTHING, "choose another  --data-dir,  or move away what is in {path}, but for the directory node,"
-        " and run the same command again",
+        "there is a cluster in {path}, so this machine cannot be a coordinator of another one",
+        NOTHING, "choose another  --data-dir,  or move away what is in {path}, except the directory named node, and run the same"
+        " command again",
     )
     LOG_DAMAGED: Final = _entry(
         "SWL-732", StateError, Exit.FAILED,
-        "what this coordinator keeps of the common log in {path} is damaged: {detail}",
-        "it did not start and changed nothing; the other coordinators go on",
+        "this coordinator's copy of the replicated log in {path} is damaged: {detail}",
+        "it did not start and changed nothing; the other coordinators continue",
         "move {path} away, then on another coordinator run  stratoswarm cluster members remove NAME  and"
         "  stratoswarm cluster members add",
     )
     NOTHING_LOST: Final = _entry(
         "SWL-733", UsageError, Exit.USAGE,
-        "the cluster needs no recovery: {name} decides for it",
+        "the cluster needs no recovery: {name} is its leader",
         NOTHING, "stratoswarm cluster members",
     )
     FILES_ON_THEIR_WAY: Final = _entry(
         "SWL-734", UnreachableError, Exit.UNREACHABLE,
         "other coordinators are still fetching the files that this needs",
-        NOTHING, "run the same command again: they go on",
+        NOTHING, "run the same command again; the downloads continue meanwhile",
     )
     NODE_CANNOT_VOTE: Final = _entry(
         "SWL-735", WorkError, Exit.FAILED,
@@ -1494,13 +1501,13 @@ class Code:
     )
     COORDINATOR_OLDER: Final = _entry(
         "SWL-736", WorkError, Exit.FAILED,
-        "the coordinator {name} is of an older version, which does not know this",
+        "the coordinator {name} runs an older version, which does not support this",
         NOTHING, "update it first, then run the same command again",
     )
     NO_LINE: Final = _entry(
         "SWL-737", WorkError, Exit.FAILED,
-        "the coordinator has no agents to hand out, so no line can install one",
-        "the token that was made for the line is revoked",
+        "the install command needs agent programs, and this coordinator has none",
+        "the token that was made for the command is revoked",
         "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (of a"
         " release, or of  make programs) into STRATOSWARM_AGENTS_DIR; or use  --output docker",
     )
@@ -1513,25 +1520,25 @@ class Code:
     COORDINATOR_UNFIT: Final = _entry(
         "SWL-739", WorkError, Exit.FAILED,
         "{name} should not lead: {why}",
-        "another one leads", "mend that on its machine, or name another one: stratoswarm cluster members",
+        "another coordinator is the leader", "fix that on its machine, or name another one: stratoswarm cluster members",
     )
     NODE_UPDATE_UNDER_WAY: Final = _entry(
         "SWL-740", WorkError, Exit.FAILED,
-        "an update of nodes to version {version} is under way",
-        "that update goes on",
-        "see how far it is:  stratoswarm nodes update --status;  to end it:  stratoswarm nodes update --stop",
+        "an update of nodes to version {version} is in progress",
+        "that update continues",
+        "to see its progress:  stratoswarm nodes update --status;  to stop it:  stratoswarm nodes update --stop",
     )
     NODE_UPDATE_HALTED: Final = _entry(
         "SWL-741", WorkError, Exit.FAILED,
         "the update of nodes to {version} is halted by {detail}",
-        "{updated} node(s) have the new version; no further node is asked",
-        "update to a corrected, higher version; to give this one up:  stratoswarm nodes update --stop;  if the"
-        " fault was the device's:  stratoswarm nodes update --retry",
+        "{updated} node(s) have the new version; no more nodes will be updated",
+        "update to a corrected, higher version; to cancel this update:  stratoswarm nodes update --stop;  if the node"
+        " itself caused the failure:  stratoswarm nodes update --retry",
     )
     NO_NODE_UPDATE: Final = _entry(
         "SWL-742", NotFoundError, Exit.NOT_FOUND,
-        "there was no update of nodes yet",
-        NOTHING, "begin one:  stratoswarm nodes update",
+        "no node update has been started yet",
+        NOTHING, "to start one:  stratoswarm nodes update",
     )
     NO_AGENTS: Final = _entry(
         "SWL-743", WorkError, Exit.FAILED,
@@ -1549,23 +1556,23 @@ class Code:
         "SWL-745", WorkError, Exit.FAILED,
         "the coordinator {name} cannot restart for the update: {detail}",
         "it keeps its version, and so do the coordinators after it and the nodes",
-        "see who is there:  stratoswarm cluster members;  when all are, run the same command again",
+        "check the coordinators:  stratoswarm cluster members;  when all are online, run the same command again",
     )
     COORDINATOR_UPDATE_FAILED: Final = _entry(
         "SWL-746", WorkError, Exit.FAILED,
         "the coordinator {name} did not keep version {version}: {detail}",
-        "no further coordinator and no node was asked",
+        "no further coordinator and no node was updated",
         "see its log on its machine, and:  stratoswarm cluster members",
     )
     COORDINATOR_CANNOT_GO_BACK: Final = _entry(
         "SWL-747", WorkError, Exit.FAILED,
-        "version {version} failed its trial on the coordinator {name}, and stays: {detail}",
-        "no change was lost; no further coordinator and no node was asked",
-        "see its log on its machine; update to a corrected version, or go back by hand (docs/operate/upgrade.md)",
+        "version {version} failed its probation on the coordinator {name}, and cannot be rolled back: {detail}",
+        "no change was lost; no further coordinator and no node was updated",
+        "see its log on its machine; update to a corrected version, or roll back by hand (docs/operate/upgrade.md)",
     )
     NO_RELEASE: Final = _entry(
         "SWL-748", UsageError, Exit.USAGE,
-        "{path} is no release: {detail}",
+        "{path} is not a release: {detail}",
         NOTHING, "name a release's stratoswarm-VERSION-PROCESSOR.tar.gz, or the folder that  make programs  fills",
     )
     RECEIVER_UNKNOWN: Final = _entry(
@@ -1575,13 +1582,13 @@ class Code:
     )
     TRIAL_NOT_DELIVERED: Final = _entry(
         "SWL-750", WorkError, Exit.FAILED,
-        "{name} did not take the trial: {why}",
+        "the test message to {name} could not be delivered: {why}",
         NOTHING, "stratoswarm notify add {name}  gives it another URL",
     )
     INTERNAL: Final = _entry(
         "SWL-799", SwarmletError, Exit.FAILED,
-        "the program has a fault: {detail}",
-        "every change that it had confirmed is safe", "run the command again with --debug and report the output",
+        "an internal error occurred: {detail}",
+        "every change that was confirmed is safe", "run the command again with --debug and report the output",
     )
 # fmt: on
 

@@ -69,4 +69,4 @@ def handled(loop: asyncio.AbstractEventLoop, by_number: Mapping[int, Reaction]) 
 
 def go_on(number: int, _frame: FrameType | None = None) -> None:
     """Log that a signal has no meaning here."""
-    _log.warning("%s means nothing to this program; it goes on", signal.Signals(number).name)
+    _log.warning("%s means nothing to this program; it continues", signal.Signals(number).name)

@@ -307,7 +307,7 @@ class Agent:
         keys = trusted_keys(self._config, node.credentials.memory)
         updater = node.updater = Updater(self._config, keys, workloads.contents, self._options.parent)
         if failed := updater.status().failed:
-            self._notes.append(f"the update to version {failed.version} was taken back: {failed.reason}")
+            self._notes.append(f"the update to version {failed.version} was rolled back: {failed.reason}")
             _log.warning("%s", self._notes[-1])
         await workloads.start()
         try:

@@ -151,7 +151,7 @@ def second(program: str, others: Sequence[Found], thing: str = "") -> SwarmletEr
     command = f"{at_boot(program)} --data-dir {directory}"
     if uid != os.geteuid():
         command = f"sudo {command}" if uid == 0 else f"as {_user(uid)}  {command}"
-    hint = f"for that one  {command};  for another one all the same, name its own directory with --data-dir"
+    hint = f"for that one  {command};  to start another one anyway, name its own directory with --data-dir"
     if program == CLUSTER:
         hint += (
             f"; to drop that cluster with all its data:  {sudo(uid)}stratoswarm down --not-at-boot"
@@ -353,7 +353,7 @@ def reason_in(output: str) -> str:
 
 def ended(manager: Manager, code: int, state: str, hint: str) -> SwarmletError:
     """Return the error of a service whose program ended at its start."""
-    detail = f"it ended with exit code {code}"
+    detail = f"it exited with code {code}"
     return error(Code.SERVICE_FAILED, program=manager.program, detail=detail, state=state, hint=hint)
 
 

@@ -100,7 +100,7 @@ def _has_service() -> bool:
 
 def build() -> Parser:
     """Return the whole parser of ``stratoswarm``."""
-    parser = Parser(prog="stratoswarm", description="Start a StratoSwarm cluster and run work on it.")
+    parser = Parser(prog="stratoswarm", description="Start a StratoSwarm cluster and run apps on it.")
     parser.equivalents = foreign_commands.CLUSTER
     parser.sections = _SECTIONS
     parser.add_argument("--version", action="version", version=f"stratoswarm {__version__}")
@@ -109,9 +109,14 @@ def build() -> Parser:
         commands,
         "up",
         "server.coordinator.add_up",
-        "start a cluster on this machine and make the machine its first node",
+        "start a cluster, with this machine as its first node",
     )
-    _local(commands, "down", "server.down.add_down", "stop the cluster of  up --detach  or  up --at-boot")
+    _local(
+        commands,
+        "down",
+        "server.down.add_down",
+        "stop the cluster that runs in the background on this machine",
+    )
     _admin(commands, "ui", "admin.ui.add_ui", "open the dashboard in a browser")
     _cluster(commands)
     _nodes(commands)
@@ -119,13 +124,13 @@ def build() -> Parser:
         commands,
         "run",
         "admin.workloads.run.add_run",
-        "run a container image, or the command after  --  as a process",
+        "run a container, or run a command as a process",
     )
     _admin(
         commands,
         "deploy",
         "admin.workloads.deploy.add_deploy",
-        "start and update the workloads that a file describes",
+        "deploy or update an app from a Compose file, a deploy file or Kubernetes manifests",
     )
     _apps(commands)
     _domains(commands)
@@ -137,74 +142,70 @@ def build() -> Parser:
     _python(commands)
     _problems(commands)
     _notify(commands)
-    _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads")
-    _admin(commands, "logs", "admin.workloads.logs.add_logs", "show what a workload wrote")
+    _admin(commands, "ps", "admin.workloads.ps.add_ps", "list workloads (services and tasks)")
+    _admin(commands, "logs", "admin.workloads.logs.add_logs", "show the logs of a service or a task")
     _admin(commands, "exec", "admin.workloads.exec_command.add_exec", "run a command inside a replica")
     _admin(commands, "cp", "admin.workloads.copy.add_cp", "copy files into a replica, or out of it")
     _admin(
         commands,
         "top",
         "admin.workloads.top.add_top",
-        "show which replicas use how much processor and memory now",
+        "show the CPU and memory usage of replicas",
     )
     _admin(
         commands,
         "port-forward",
         "admin.workloads.port_forward.add_port_forward",
-        "reach a port of a workload from this machine",
+        "forward a local port to a workload",
     )
-    _admin(commands, "stop", "admin.workloads.inspect_stop.add_stop", "stop workloads")
-    _admin(commands, "start", "admin.workloads.start_rm.add_start", "start a stopped application again")
+    _admin(commands, "stop", "admin.workloads.inspect_stop.add_stop", "stop an app, a service or a task")
+    _admin(commands, "start", "admin.workloads.start_rm.add_start", "start a stopped app")
     _admin(
         commands,
         "rm",
         "admin.workloads.start_rm.add_rm",
-        "remove an application; its data stays unless you add --volumes",
+        "remove an app; its data stays unless you add --volumes",
     )
     _admin(
         commands,
         "rebalance",
         "admin.workloads.rebalance.add_rebalance",
-        "move work from crowded nodes to idle ones",
+        "move replicas from busy nodes to idle nodes",
     )
     _admin(commands, "scale", "admin.workloads.scale.add_scale", "change how many replicas a workload has")
     _admin(
         commands,
         "restart",
         "admin.workloads.scale.add_restart",
-        "replace every replica by a new one, a few at a time",
+        "restart a service or an app, a few replicas at a time",
     )
     _admin(
         commands,
         "trigger",
         "admin.workloads.scale.add_trigger",
-        "run a scheduled workload now, or an ended batch again",
+        "run a scheduled workload now, or rerun a finished batch",
     )
     _admin(
         commands,
         "migrate",
         "admin.workloads.scale.add_migrate",
-        "move a replica or an application, with its data",
+        "move a replica or an app to another node, with its data",
     )
     _updates(commands)
     _admin(
         commands,
         "why",
         "admin.workloads.why.add_why",
-        "say why a workload runs where it runs, or why it waits",
+        "explain why a workload is not running, or how its node was chosen",
     )
-    _admin(
-        commands, "inspect", "admin.workloads.inspect_stop.add_inspect", "show everything about one workload"
-    )
-    _admin(
-        commands, "events", "admin.events.add_events", "show what happens to nodes, or send them a message"
-    )
+    _admin(commands, "inspect", "admin.workloads.inspect_stop.add_inspect", "show the details of a workload")
+    _admin(commands, "events", "admin.events.add_events", "show node events, or send a message to all nodes")
     _users(commands)
     _local(
         commands,
         "login",
         "admin.login.add_login",
-        "use a cluster on another machine, with an invitation or a token",
+        "log in to a remote cluster with an invitation or a token",
         only=_NONE,
     )
     _contexts(commands)
@@ -234,17 +235,17 @@ def _apps(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
-    text = "create, start, back up and show the cluster, and invite devices to it"
+    text = "manage the cluster: status, join tokens, backups and updates"
     group = add_group(commands, "cluster", text, foreign_commands.INNER_CLUSTER)
     _local(group, "init", "server.coordinator.add_init", "create a cluster in the data directory")
     _local(group, "start", "server.coordinator.add_start", "run the coordinator in the foreground")
     for name, add, text in (
-        ("backup", "server.backup.add_backup", "save the whole cluster in one file"),
+        ("backup", "server.backup.add_backup", "back up the cluster's state and keys to a file"),
         ("restore", "server.backup.add_restore", "restore a cluster from a backup"),
         (
             "recover",
             "server.recover.add_recover",
-            "go on with this coordinator alone when most of them are lost for good",
+            "make this the only coordinator, after most coordinators are permanently lost",
         ),
     ):
         _local(group, name, add, text, only=_ADMIN_SETTINGS)
@@ -252,47 +253,66 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
         group,
         "members",
         "admin.members.add_members",
-        "list, add and remove coordinators, so that one may fail",
+        "list, add and remove coordinators for high availability",
     )
     _admin(
-        group, "coordinators", "admin.members.add_members", "the same as  members ; for devices see  nodes"
+        group,
+        "coordinators",
+        "admin.members.add_members",
+        "an alias of  members ; to list nodes, use  nodes ls",
     )
     _admin(
         group,
         "update",
         "admin.cluster_update.add_update",
-        "give the coordinators a release, and then the nodes",
+        "update Swarmlet on the coordinators, and then on the nodes",
     )
-    _admin(group, "status", "admin.cluster_status.add_status", "show the cluster and its coordinator")
+    _admin(
+        group,
+        "status",
+        "admin.cluster_status.add_status",
+        "show the status of the cluster and its coordinator",
+    )
     _admin(
         group,
         "metrics",
         "admin.cluster_status.add_metrics",
         "print the cluster's metrics in Prometheus' format",
     )
-    _admin(group, "create-join-token", "admin.tokens.add_create", "make a token that lets devices join")
+    _admin(group, "create-join-token", "admin.tokens.add_create", "create a token that lets devices join")
     _admin(
         group,
         "discovery",
         "admin.pairing.add_discovery",
-        "turn on or off that devices without a token may ask to join",
+        "allow or forbid join requests from devices without a token",
     )
-    _admin(group, "api", "admin.api_port.add_api", "turn on or off that other machines may use the cluster")
-    _admin(group, "rotate-key", "admin.secrets.add_rotate", "encrypt secrets and environments with a new key")
+    _admin(group, "api", "admin.api_port.add_api", "turn remote access to the cluster's API on or off")
+    _admin(
+        group,
+        "rotate-key",
+        "admin.secrets.add_rotate",
+        "encrypt secrets and environment variables with a new key",
+    )
     token = add_group(group, "token", "list, show and revoke join tokens")
     _admin(token, "ls", "admin.tokens.add_ls", "list join tokens")
     _admin(token, "inspect", "admin.tokens.add_inspect", "show one join token")
     _admin(
-        token, "revoke", "admin.tokens.add_revoke", "revoke a join token, which then admits no more devices"
+        token,
+        "revoke",
+        "admin.tokens.add_revoke",
+        "revoke a join token, so that no more devices can join with it",
     )
 
 
 def _domains(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "domains", "serve workloads under their domains, with HTTPS")
+    group = add_group(commands, "domains", "serve apps on your domains, with HTTPS")
+    _admin(group, "ls", "admin.domains.add_ls", "list domains and their certificates (the default command)")
     _admin(
-        group, "ls", "admin.domains.add_ls", "list domains and their certificates; so does  domains  alone"
+        group,
+        "on",
+        "admin.domains.add_on",
+        "start, reconfigure or move the reverse proxy that serves domains",
     )
-    _admin(group, "on", "admin.domains.add_on", "start the proxy that serves them, or change or move it")
     _admin(group, "off", "admin.domains.add_off", "stop the proxy; its certificates stay")
     _admin(
         group,
@@ -303,68 +323,79 @@ def _domains(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _problems(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "problems", "show what is wrong, by cause")
-    _admin(group, "ls", "admin.problems.add_ls", "list problems, the worst first; so does  problems  alone")
+    group = add_group(commands, "problems", "show current problems and how to fix them")
+    _admin(group, "ls", "admin.problems.add_ls", "list problems, the most severe first (the default command)")
     _admin(group, "dismiss", "admin.problems.add_dismiss", "hide a problem until it happens again")
 
 
 def _notify(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "notify", "be told of problems by mail, ntfy, Slack, Discord or Telegram")
-    _admin(group, "add", "admin.notify.add_add", "add a receiver, or give it another URL")
-    _admin(group, "ls", "admin.notify.add_ls", "list receivers without their URLs; so does  notify  alone")
-    _admin(group, "test", "admin.notify.add_test", "send receivers a trial")
+    group = add_group(commands, "notify", "send alerts by email, ntfy, Slack, Discord or Telegram")
+    _admin(group, "add", "admin.notify.add_add", "add a notification receiver, or change its URL")
+    _admin(group, "ls", "admin.notify.add_ls", "list receivers without their URLs (the default command)")
+    _admin(group, "test", "admin.notify.add_test", "send a test message to receivers")
     _admin(group, "rm", "admin.notify.add_rm", "remove receivers")
 
 
 def _images(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "image", "give the cluster images of this machine, which its nodes then run")
-    _admin(group, "push", "admin.images.add_push", "bring an image to the cluster; only what changed is sent")
+    group = add_group(commands, "image", "push local images to the cluster, and manage them")
+    _admin(
+        group, "push", "admin.images.add_push", "push a local image to the cluster; only changes are uploaded"
+    )
     _admin(group, "ls", "admin.images.add_ls", "list the images that were pushed")
     _admin(group, "rm", "admin.images.add_rm", "remove images that no workload needs")
 
 
 def _volumes(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "volume", "list, back up, restore and remove the volumes of workloads")
-    _admin(group, "ls", "admin.volumes.add_ls", "list volumes, where they are and what they hold")
+    _admin(group, "ls", "admin.volumes.add_ls", "list volumes with their nodes and sizes")
+    _admin(group, "backup", "admin.volume_backup.add_backup", "back up an app and its volumes to a file")
     _admin(
-        group, "backup", "admin.volume_backup.add_backup", "write all volumes of an application into one file"
+        group, "restore", "admin.volume_restore.add_restore", "restore an app and its volumes from a backup"
     )
-    _admin(group, "restore", "admin.volume_restore.add_restore", "bring an application back from such a file")
-    _admin(group, "rm", "admin.volumes.add_rm", "remove volumes that nothing uses, with all that is in them")
+    _admin(group, "rm", "admin.volumes.add_rm", "delete unused volumes and their data")
 
 
 def _offsite(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "offsite", "keep encrypted copies of your backups somewhere else")
-    _admin(group, "status", "admin.offsite.add_status", "show the last copy; so does  offsite  alone")
+    group = add_group(commands, "offsite", "keep encrypted off-site copies of your backups")
+    _admin(
+        group,
+        "status",
+        "admin.offsite.add_status",
+        "show the status of the last off-site copy (the default command)",
+    )
     _admin(
         group,
         "on",
         "admin.offsite.add_on",
-        "copy a folder of backups to S3, SFTP or another target of restic",
+        "copy a folder of backups to S3, SFTP or another restic repository",
     )
-    _admin(group, "off", "admin.offsite.add_off", "stop copying; the copies stay")
-    _admin(group, "get", "admin.offsite.add_get", "bring a backup back into its folder")
+    _admin(group, "off", "admin.offsite.add_off", "stop making off-site copies; existing copies are kept")
+    _admin(group, "get", "admin.offsite.add_get", "download an off-site backup into the backup folder")
 
 
 def _secrets(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "secret", "keep passwords and keys that workloads find as files")
+    group = add_group(commands, "secret", "manage passwords and keys for workloads")
     _admin(group, "set", "admin.secrets.add_set", "set a secret from a file, standard input or the terminal")
     _admin(group, "ls", "admin.secrets.add_ls", "list secrets without their values")
     _admin(group, "rm", "admin.secrets.add_rm", "remove secrets that no workload needs")
 
 
 def _users(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "users", "let people and programs use the cluster from other machines")
-    _admin(group, "ls", "admin.users.add_ls", "list people and robots, what they may do and their tokens")
-    _admin(group, "invite", "admin.users.add_invite", "let a person log in from another machine, once")
-    _admin(group, "token", "admin.users.add_token", "make a token for a program")
-    _admin(group, "grant", "admin.users.add_grant", "change what a person or a robot may do")
-    _admin(group, "rm", "admin.users.add_rm", "remove a person or a robot with all tokens")
+    group = add_group(commands, "users", "manage users, their roles and their API tokens")
+    _admin(group, "ls", "admin.users.add_ls", "list users and robot accounts with their roles and tokens")
+    _admin(
+        group, "invite", "admin.users.add_invite", "create a single-use invitation for a user to log in with"
+    )
+    _admin(group, "token", "admin.users.add_token", "create an API token for a program")
+    _admin(
+        group, "grant", "admin.users.add_grant", "change the role or the scope of a user or a robot account"
+    )
+    _admin(group, "rm", "admin.users.add_rm", "remove a user or a robot account, and revoke all its tokens")
     _admin(group, "revoke", "admin.users.add_revoke", "revoke one token or invitation")
 
 
 def _contexts(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "context", "choose the cluster that commands are for")
+    group = add_group(commands, "context", "switch between the clusters that you are logged in to")
     for name, add, text in (
         ("ls", "admin.contexts.add_ls", "list the clusters that you are logged in to"),
         ("use", "admin.contexts.add_use", "use another cluster from now on"),
@@ -374,7 +405,7 @@ def _contexts(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _templates(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "template", "begin with a deploy file for what people often build")
+    group = add_group(commands, "template", "start from a ready-made deploy file")
     for name, add, text in (
         ("ls", "admin.templates.add_ls", "list the templates"),
         ("show", "admin.templates.add_show", "print what a template does and its deploy file"),
@@ -384,27 +415,27 @@ def _templates(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _python(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "python", "keep builds of Python for nodes, where they cannot be downloaded")
+    group = add_group(commands, "python", "manage standalone Python builds for offline use")
     for name, add, text in (
-        ("add", "admin.python_builds.add_add", "keep a standalone build of Python on this machine"),
+        ("add", "admin.python_builds.add_add", "store a standalone Python build on this machine"),
         ("ls", "admin.python_builds.add_ls", "list the builds that this machine has"),
     ):
         _local(group, name, add, text, only=frozenset())
 
 
 def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "update", "show, pause, resume or undo the update of a workload")
+    group = add_group(commands, "update", "show, pause, resume or roll back the update of a workload")
     _admin(
         group,
         "status",
         "admin.workloads.scale.add_status",
-        "show how far the update is, or how the last one ended",
+        "show the progress of an update, or the result of the last one",
     )
     _admin(group, "history", "admin.workloads.history.add_history", "list the last versions of a workload")
     for action, text in (
         ("pause", "pause the update"),
         ("resume", "continue a paused update"),
-        ("revert", "go back to the version before the update, or to an earlier one"),
+        ("revert", "roll back to the previous version, or to an earlier one"),
     ):
         _admin(group, action, "admin.workloads.scale.add_steer", text, action=action)
 
@@ -413,38 +444,38 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "nodes", "list, show, label and remove nodes", foreign_commands.NODES)
     _admin(group, "ls", "admin.nodes.add_ls", "list nodes")
     _admin(group, "inspect", "admin.nodes.add_inspect", "show one node")
-    _admin(group, "logs", "admin.workloads.logs.add_node_logs", "show what the agent on a node logged")
+    _admin(group, "logs", "admin.workloads.logs.add_node_logs", "show the logs of a node's agent")
     _admin(group, "pending", "admin.pairing.add_pending", "list the devices that wait for your approval")
     _admin(group, "approve", "admin.pairing.add_approve", "approve the device that shows this code")
     _admin(group, "deny", "admin.pairing.add_deny", "refuse a device that waits for your approval")
-    _admin(group, "rtt", "admin.nodes.add_rtt", "show the round trip between two nodes")
-    _admin(group, "rm", "admin.nodes.add_rm", "remove nodes, whose certificates the cluster then refuses")
+    _admin(group, "rtt", "admin.nodes.add_rtt", "show the round-trip time between two nodes")
+    _admin(group, "rm", "admin.nodes.add_rm", "remove nodes and revoke their certificates")
     _admin(
         group,
         "recover",
         "admin.node_recover.add_recover",
-        "restore the applications of a lost node from their backups",
+        "restore the apps of a lost node from their backups",
     )
     _admin(group, "allow", "admin.nodes.add_allow", "let blocked hardware join again")
     _admin(
         group,
         "readmit",
         "admin.nodes.add_readmit",
-        "let a node back that was away for more than 90 days, or allow it more",
+        "readmit a node that was offline for more than 90 days, or grant it permissions",
     )
     _admin(
         group,
         "grant",
         "admin.nodes.add_readmit",
-        "allow a node more, such as docker or gpu; the same as  readmit",
+        "grant a node permissions, such as docker or gpu; an alias of  readmit",
     )
-    _admin(group, "update", "admin.node_update.add_update", "give nodes the cluster's agent, by waves")
-    _admin(group, "rename", "admin.nodes.add_rename", "give a node another name")
+    _admin(group, "update", "admin.node_update.add_update", "update the agents on nodes, a few at a time")
+    _admin(group, "rename", "admin.nodes.add_rename", "rename a node")
     _admin(group, "label", "admin.nodes.add_label", "set and remove labels")
     for name, wanted, text in (
-        ("cordon", "cordoned", "place no new work on a node"),
-        ("drain", "draining", "move a node's work elsewhere"),
-        ("uncordon", "active", "place work on a node again"),
+        ("cordon", "cordoned", "stop placing new workloads on a node"),
+        ("drain", "draining", "move a node's workloads to other nodes"),
+        ("uncordon", "active", "allow new workloads on a node again"),
     ):
         _admin(group, name, "admin.nodes.add_availability", text, wanted=wanted)
 

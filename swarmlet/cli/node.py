@@ -48,30 +48,30 @@ def build() -> Parser:
     """Return the whole parser of ``swarmlet``."""
     parser = Parser(
         prog="swarmlet",
-        description="Join this device to a StratoSwarm cluster and run its work.",
+        description="Join this device to a StratoSwarm cluster and run workloads on it.",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.equivalents = foreign_commands.DEVICE
     parser.later = partial(_tell_settings, parser)
     parser.add_argument("--version", action="version", version=f"swarmlet {__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND", parser_class=Parser)
-    _command(commands, "join", "agent.add_join", "join a cluster with a token, then run its work")
+    _command(commands, "join", "agent.add_join", "join a cluster with a token, then run the agent")
     _command(
         commands,
         "discover-and-join",
         "discover.add_discover_and_join",
-        "find the token's cluster on the network, join it, then run its work",
+        "find the token's cluster on the network, join it, then run the agent",
     )
     _command(commands, "discover", "discover.add_discover", "look for clusters on the network")
     _command(commands, "run", "agent.add_run", "run the agent of a device that has joined")
-    _command(commands, "leave", "agent.add_leave", "leave the cluster for good")
-    _command(commands, "share", "sharing.add_share", "let apps use folders of this device, or list them")
-    _command(commands, "unshare", "sharing.add_unshare", "stop sharing folders; their files stay")
+    _command(commands, "leave", "agent.add_leave", "leave the cluster permanently")
     _command(
-        commands, "privileged", "sharing.add_privileged", "allow or forbid privileged apps on this device"
+        commands, "share", "sharing.add_share", "share host folders with apps, or list the shared folders"
     )
-    _command(commands, "status", "status.add_status", "show this device's connection to its cluster")
-    _command(commands, "health", "status.add_health", "show the health of this device's agent")
+    _command(commands, "unshare", "sharing.add_unshare", "stop sharing folders; their files stay")
+    _command(commands, "privileged", "sharing.add_privileged", "allow or forbid privileged apps on this node")
+    _command(commands, "status", "status.add_status", "show this node's connection to its cluster")
+    _command(commands, "health", "status.add_health", "show the health of this node's agent")
     _command(
         commands,
         "test-connection",
@@ -87,7 +87,7 @@ def build() -> Parser:
     _command(
         commands, "profile-hardware", "device_info.add_profile", "print this device's hardware and its class"
     )
-    token = add_group(commands, "token", "read join tokens")
+    token = add_group(commands, "token", "inspect join tokens")
     _command(
         token,
         "inspect",
@@ -95,9 +95,9 @@ def build() -> Parser:
         "print what a join token allows",
         takes_directory=False,
     )
-    identity = add_group(commands, "identity", "show this device's identity")
+    identity = add_group(commands, "identity", "show this node's identity")
     _command(
-        identity, "show", "device_info.add_identity_show", "print this device's certificate, never its key"
+        identity, "show", "device_info.add_identity_show", "print this node's certificate, never its key"
     )
     config = add_group(commands, "config", "show settings")
     _command(config, "show", "device_info.add_config_show", "print every setting and where it comes from")

@@ -68,7 +68,7 @@ def moment(text: str, now_ms: int) -> int:
             return max(0, int(datetime.fromisoformat(text.replace(" UTC", "Z")).timestamp() * 1000))
         return max(0, now_ms - length_of_time(text) * 1000)
     except (ValueError, OverflowError, OSError, SwarmletError):
-        detail = f"--since {text[:40]!r} is no time"
+        detail = f"--since {text[:40]!r} is not a time"
         hint = "--since 10m, or  --since '2026-08-01 15:30'"
         raise usage_error(detail, hint) from None
 

@@ -165,8 +165,10 @@ def _check_dashes(commands: Sequence[argparse.ArgumentParser], words: Sequence[s
             name = word.partition("=")[0].lstrip(f"{DASHES}-")
             for option in _options(commands) if name else ("--",):
                 if option.lstrip("-") == name:
-                    detail = f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is no hyphen"
-                    raise usage_error(detail, f"type it anew:  {option}")
+                    detail = (
+                        f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is not a hyphen"
+                    )
+                    raise usage_error(detail, f"type it again:  {option}")
 
 
 def _columns() -> int:
@@ -329,7 +331,7 @@ def _check_early_option(parser: argparse.ArgumentParser, word: str) -> None:
         return
     if _nearest(word.split("=", 1)[0], known):
         raise _unknown(parser.prog, word, known)
-    detail = f"{word} stands before the command; options come after it"
+    detail = f"{word} is before the command; options come after it"
     raise usage_error(detail, f"{parser.prog} COMMAND {word} ...;  {parser.prog} --help")
 
 
@@ -356,7 +358,7 @@ def _of_script(called: str, words: Sequence[str], known: Sequence[str]) -> Excep
     """Return the error for words that most likely belong to a script after a missing ``--``."""
     near = _nearest(words[0].split("=", 1)[0], known) if words[0].startswith("--") else None
     suggestion = f";  or did you mean  {near} ?" if near else ""
-    detail = f"the options of a script stand after  --, and {words[0]} is none of stratoswarm run"
+    detail = f"the options of a script go after  --, and {words[0]} is not an option of stratoswarm run"
     return usage_error(detail, f"{called} -- {shlex.join(words)}{suggestion}")
 
 
@@ -411,7 +413,7 @@ def add_completion(commands: argparse._SubParsersAction[Parser], program: Parser
 def add_app(parser: Parser, does: str) -> None:
     """Add ``--app``; ``does`` begins its help."""
     parser.add_argument(
-        "--app", action="append", default=[], metavar="APP", help=f"{does} an application (repeat for more)"
+        "--app", action="append", default=[], metavar="APP", help=f"{does} an app (repeat for more)"
     )
 
 

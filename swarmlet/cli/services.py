@@ -96,7 +96,10 @@ def last_line(program: Program[Any], args: argparse.Namespace, *options: str) ->
         words = command.removeprefix(program.name).replace(" --at-boot", f"{place_of(args)} --at-boot", 1)
         command = shlex.join(installation.installed_command(program.name)) + words
     thing = "agent" if program.name == AGENT else "cluster"
-    return f"this {thing} ends with the machine or your login; to start it at every boot:  {command}"
+    return (
+        f"this {thing} stops when the machine shuts down or you log out; to start it at every boot:"
+        f"  {command}"
+    )
 
 
 def logout_warning() -> str:
@@ -177,7 +180,9 @@ def other_node(directory: str) -> str:
         for cluster in installed.find(CLUSTER)
         if not os.access(cluster.directory, os.X_OK) or installed.has_data(AGENT, f"{cluster.directory}/node")
     ]
-    return f"the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
+    return (
+        f"run the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
+    )
 
 
 def way_to(found: Found) -> str:

@@ -29,7 +29,7 @@ def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[Workl
         if not own:
             others = sorted({item.spec.app for item in items if item.spec.app})
             running = f"there are {few(others, 5)}" if others else "none is running"
-            raise usage_error(f"no application {app[:63]!r} is running: {running}", "stratoswarm ps")
+            raise usage_error(f"no app {app[:63]!r} is running: {running}", "stratoswarm ps")
         found |= own
     return list(found.values())
 

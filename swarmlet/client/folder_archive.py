@@ -107,7 +107,7 @@ def _entry(folder: Path, path: str) -> FolderEntry:
     leads_to = (folder / path).readlink().as_posix()
     end = posixpath.normpath(posixpath.join(posixpath.dirname(path), leads_to))
     if Path(leads_to).anchor or end == ".." or end.startswith("../"):
-        detail = f"is a link to {leads_to}, which is not brought along"
+        detail = f"is a link to {leads_to}, which is not uploaded"
         raise _refused(folder / path, detail, "put a copy in its place")
     return FolderEntry(path, mode, leads_to=leads_to)
 

@@ -103,7 +103,7 @@ def turn_on(
         request = opened(keys._replace(variables={**keys.variables, PASSWORD: password}))
     before = api.offsite.get()
     for name in [name for name in before.folders if name not in {settings.folder, *settings.also}]:
-        reporter.warn(f"{name} is no longer copied; to go on copying it, add  --also {name}")
+        reporter.warn(f"{name} is no longer copied; to keep copying it, add  --also {name}")
     if earlier is None and before.repository == without_password(place.repository):
         reporter.warn("keep the earlier recovery sheet too: the copies made so far need its passphrase")
     return api.offsite.turn_on(request)
@@ -172,7 +172,7 @@ def _failure_of(code: int, output: str) -> SwarmletError:
 def _keys(place: Place, earlier: Keys | None) -> Keys:
     if not _REMOTE.fullmatch(place.repository):
         shown = printable(without_password(place.repository), 80)
-        detail = f"{shown!r} is no address of a repository on another machine"
+        detail = f"{shown!r} is not an address of a repository on another machine"
         raise usage_error(detail, "s3:https://s3.example.com/BUCKET  or  sftp:USER@HOST:/PATH")
     given = dict(place.variables)
     for name in ("RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_REPOSITORY_FILE"):
@@ -195,7 +195,7 @@ def _content_of(path: str) -> str:
             data = file.read(_MOST_FILE + 1)
         if len(data) <= _MOST_FILE and b"\0" not in data:
             return data.decode().replace("\r\n", "\n").strip()
-        problem = "is no text of at most 32 KiB"
+        problem = "is not a text of at most 32 KiB"
     except (OSError, UnicodeDecodeError) as failure:
         problem = f"cannot be read: {(getattr(failure, 'strerror', '') or 'it is no text').lower()}"
     raise usage_error(f"the file {path} {problem}", "name a key or a certificate on this machine")

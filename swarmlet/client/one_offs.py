@@ -84,7 +84,7 @@ def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
         _deploy_for(plan, service, set() if no_deps else _needed_by(service, request.workloads))
         return f"{request.app}/{service.name}"
     if item is None:
-        detail = f"{request.app} has no service {name[:63]}, but {few([*services], 12)}"
+        detail = f"{request.app} has no service {name[:63]}; its services are {few([*services], 12)}"
         raise usage_error(detail, "name one of these; for a service of a profile set COMPOSE_PROFILES")
     return ref
 

@@ -67,9 +67,9 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         over = wait.is_over(item)
         return ChangeStatus("has ended" if over else "is ending", End.THROUGH if over else None)
     if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED}:
-        return ChangeStatus("was stopped by somebody", End.FAILED)
+        return ChangeStatus("was stopped by a user", End.FAILED)
     if item.version > expected.version:
-        return ChangeStatus(f"has version {item.version} by now", End.OVERTAKEN)
+        return ChangeStatus(f"is now at version {item.version}", End.OVERTAKEN)
     update_status = None if item.update is None else _update_status(expected, item, item.update)
     if update_status is not None:
         return update_status
@@ -106,7 +106,9 @@ def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbo
     if not is_awaited or not ends_by_itself(item.spec):
         return status
     if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED} and status.end is End.FAILED:
-        return status._replace(said="was stopped, by somebody or because the deployment failed before it")
+        return status._replace(
+            said="was stopped by a user, or because an earlier part of the deployment failed"
+        )
     return status._replace(end=None) if item.state is WorkloadState.RUNNING and item.wanted else status
 
 
@@ -148,7 +150,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     unstarted = wait.not_started(item)
     if unstarted is not None and item.version == expected.version:
         return unstarted
-    serves, look = f"{item.running} of {item.wanted} replicas run", wait.why_failed(item)
+    serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
     if item.version != expected.version:
         serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
         serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
@@ -156,9 +158,9 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
         look = f"stratoswarm {look}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
-        serves = "the update is paused, and earlier replicas go on"
+        serves = "the update is paused, and the old replicas keep running"
     elif keeps_running(item.spec) and item.spec.restart is RestartPolicy.NEVER and not item.running:
-        serves += "; it is not started again without  restart: on-failure"
+        serves += "; it is not restarted without  restart: on-failure"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
     return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
 
@@ -172,7 +174,7 @@ def timed_out(expected: ChangeView, item: WorkloadView, seconds: float) -> Swarm
         workload=item.name,
         version=str(expected.version),
         reason=item.update.reason,
-        serves=f"version {item.version} is coming back",
+        serves=f"rolling back to version {item.version}",
         look=f"stratoswarm logs --previous {item.name}",
     )
 
@@ -182,7 +184,7 @@ def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletE
     fields = {"workload": item.name, "version": str(expected.version)}
     if end is End.PAUSED or item.update is None:
         return error(Code.UPDATE_PAUSED, **fields)
-    serves = f"{item.running} of {item.wanted} replicas run"
+    serves = f"{item.running} of {item.wanted} replicas are running"
     remedy = (_for_down_node(item) if item.update.obstacle is Obstacle.AWAY else "") or item.remedy
     first = f"{remedy};  or  " if remedy else ""
     return error(Code.UPDATE_WAITS, **fields, reason=item.update.why, serves=serves, first=first)
@@ -204,12 +206,12 @@ def why_taken_back(name: str, update: UpdateView) -> str:
     why = f"version {update.failed} failed: {update.reason}"
     if cause_of(update).other:
         return why
-    return f"{why}; what it wrote: stratoswarm logs --previous {name}"
+    return f"{why}; see its logs: stratoswarm logs --previous {name}"
 
 
 def stayed(item: WorkloadView) -> str:
     """Return why a replica did not move."""
-    return f"a replica was to move and stays where it is: {item.stuck}"
+    return f"a replica could not be moved: {item.stuck}"
 
 
 def in_window(update: UpdateView) -> str:
@@ -224,7 +226,7 @@ def _waits_for_window(expected: ChangeView, item: WorkloadView, update: UpdateVi
         return ChangeStatus(f"{len(item.leaving)} replicas are yet to move")
     if status.end is not End.THROUGH:
         return status
-    return ChangeStatus(f"{in_window(update)}; version {update.good} goes on", End.THROUGH)
+    return ChangeStatus(f"{in_window(update)}; version {update.good} keeps running", End.THROUGH)
 
 
 def _update_status(expected: ChangeView, item: WorkloadView, update: UpdateView) -> ChangeStatus | None:
@@ -252,14 +254,14 @@ def _rollout_status(version: int, item: WorkloadView, update: UpdateView) -> Cha
 def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of a version that was taken back."""
     failed = update.failed == version
-    why = f"version {version} failed: {update.reason}" if failed else f"version {version} was taken back"
+    why = f"version {version} failed: {update.reason}" if failed else f"version {version} was rolled back"
     if update.phase is not Phase.SETTLED:
         earlier = tuple(replica for replica in item.assignments if replica.version != version)
         if crashing := _crashing(replace(item, assignments=earlier), told_new=False):
             said = f"{update.reason if failed else why}; version {update.version} exits too: {crashing}"
             return ChangeStatus(said, End.FAILED)
         if update.obstacle not in _PATIENCE_S:
-            return ChangeStatus(f"{why}; version {update.version} comes back")
+            return ChangeStatus(f"{why}; rolling back to version {update.version}")
         if update.obstacle is not Obstacle.AWAY:
             said = f"{update.reason if failed else why}; {why_waiting(update)}"
             return ChangeStatus(said, End.FAILED, _PATIENCE_S[update.obstacle])
@@ -276,7 +278,7 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         waits = _because(item.reason) if is_silent or item.state is not WorkloadState.RUNNING else ""
         only_tells = item.spec.health and item.spec.health.readiness.only_tells
         if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
-            revert = f"stratoswarm update revert {item.name}  ends it now"
+            revert = f"stratoswarm update revert {item.name}  rolls it back now"
             has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
             slow = "migrating data" if has_data else "starting slowly"
             waits += f"; it may be {slow} and has until its deadline;  {revert}"
@@ -299,7 +301,7 @@ def _tasks(item: WorkloadView) -> ChangeStatus:
     if item.state is WorkloadState.SUCCEEDED:
         return ChangeStatus("is done", End.THROUGH)
     if item.state is WorkloadState.RUNNING:
-        return ChangeStatus(f"has begun, {item.running} of {item.wanted} run", End.THROUGH)
+        return ChangeStatus(f"is starting, {item.running} of {item.wanted} running", End.THROUGH)
     return _waits(item) or ChangeStatus(f"is starting{_because(item.reason)}")
 
 
@@ -309,7 +311,11 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return ChangeStatus(item.reason or "it failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
         is_server = item.wanted and keeps_running(item.spec) and served_ports(item.spec)
-        said = "has exited with code 0, so its ports lead nowhere" if is_server else "has ended well"
+        said = (
+            "has exited with code 0, so nothing answers on its ports"
+            if is_server
+            else "has completed successfully"
+        )
         return ChangeStatus(said, End.THROUGH)
     if item.spec.mode is Mode.DAEMON and not item.wanted:  # the scheduler has not counted its nodes yet
         return _waits(item) or ChangeStatus("is starting")
@@ -331,8 +337,10 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
             _where(item, healthy), End.THROUGH, 0 if settled else item.spec.update.healthy_for_s
         )
     unhealthy = [replica for replica in live if replica.healthy is False]
-    answer = f", {len(unhealthy)} not answering well yet" if unhealthy else ""
-    return _waits(item) or ChangeStatus(f"{len(healthy)} of {item.wanted} run{answer}{_because(item.reason)}")
+    answer = f", {len(unhealthy)} not healthy yet" if unhealthy else ""
+    return _waits(item) or ChangeStatus(
+        f"{len(healthy)} of {item.wanted} running{answer}{_because(item.reason)}"
+    )
 
 
 def _live(item: WorkloadView) -> list[AssignmentView]:
@@ -364,9 +372,9 @@ def _waits(item: WorkloadView) -> ChangeStatus | None:
         return None
     if item.waits_for is WaitsFor.ROOM:
         then = f"{item.reason}{wait.remedy_of(item)}"
-        return ChangeStatus(f"waits for room and then begins by itself: {then}", End.THROUGH)
+        return ChangeStatus(f"waits for free resources, and then starts automatically: {then}", End.THROUGH)
     if item.waits_for is WaitsFor.NODE:
-        said = f"waits for a node that is away: {item.reason}"
+        said = f"waits for a node that is offline: {item.reason}"
         is_lost = any(one.node_state is NodeState.DOWN for one in item.assignments)
         return ChangeStatus(said, End.HOMELESS, _PATIENCE_S[Obstacle.AWAY]) if is_lost else ChangeStatus(said)
     return ChangeStatus(f"fits no node: {item.reason}", End.HOMELESS)

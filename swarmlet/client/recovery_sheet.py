@@ -43,13 +43,13 @@ _INSTRUCTIONS: Final = """\
 # 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
 #    prints the command.
 #
-# 4. Restore each application from its newest file in {folder}. Replace APP by its name, and NODE by one
+# 4. Restore each app from its newest file in {folder}. Replace APP by its name, and NODE by one
 #    that is ready in the list:
 #
 #      stratoswarm nodes ls
 #      stratoswarm volume restore "$(ls {folder}/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
-#    If an application mounts a folder that was not copied, its node has to share that one too.
+#    If an app mounts a folder that was not copied, its node has to share that one too.
 #
 # 5. Turn the copies on again. Replace NODE by this machine's name in that list:
 #

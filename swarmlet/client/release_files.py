@@ -52,7 +52,9 @@ def _unpack(path: Path, folder: Path) -> None:
                     with (folder / name).open("wb") as target:
                         shutil.copyfileobj(source, target)
     except (tarfile.TarError, EOFError, zlib.error):
-        raise error(Code.NO_RELEASE, path=str(path), detail="it is no archive, or it is cut off") from None
+        raise error(
+            Code.NO_RELEASE, path=str(path), detail="it is not an archive, or it is cut off"
+        ) from None
     except OSError as fault:
         raise error(Code.NO_RELEASE, path=str(path), detail=(fault.strerror or str(fault)).lower()) from None
 

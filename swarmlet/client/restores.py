@@ -76,7 +76,7 @@ def recover(api: Api, node: str, request: RecoverRequest, reporter: Reporter) ->
         (job,) = api.volumes.recover(node, request).items
     except SwarmletError as refusal:
         if lacks_route(refusal, "POST /v1/nodes/"):
-            hint = "stratoswarm volume restore FILE --to NODE --replace  restores one application"
+            hint = "stratoswarm volume restore FILE --to NODE --replace  restores one app"
             raise usage_error("the coordinator is too old to recover a node", hint) from None
         raise
     return transfers.until_ended(api, reporter, job, with_notes=False)
@@ -88,7 +88,7 @@ def _by_coordinator(
     """Restore from node to node; return ``None`` if the backup has to come through this machine."""
     if "/" in request.folder:
         hint = "swarmlet share  on the node lists the names of its folders"
-        raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
+        raise usage_error("--folder needs the name of a shared folder, not a path", hint)
     if _is_older(api):
         return None
     try:
@@ -109,7 +109,10 @@ def _is_older(api: Api) -> bool:
 def _opened(path: str, reporter: Reporter) -> Iterator[tuple[str, Archive]]:
     try:
         if path == "-" or Path(path).is_fifo():
-            raise usage_error("a backup is no stream: it needs a file", "write it into one, and name that")
+            raise usage_error(
+                "a backup cannot be read from standard input: it needs a file",
+                "write it into one, and name that",
+            )
         with Path(path).open("rb") as file:
             yield path, check_archive(file, path, transfers.Progress("checks the backup", reporter))
     except OSError as failure:
@@ -117,8 +120,8 @@ def _opened(path: str, reporter: Reporter) -> Iterator[tuple[str, Archive]]:
         hint = "name a file that  stratoswarm volume backup  wrote"
         if isinstance(failure, FileNotFoundError | PermissionError):
             hint += (
-                ";  one in a folder that a node lends comes by"
-                f"  stratoswarm volume restore {shlex.quote(Path(path).name)} --folder NAME"
+                ";  for a backup in a shared folder, run  stratoswarm volume restore"
+                f" {shlex.quote(Path(path).name)} --folder NAME"
             )
         raise usage_error(detail, hint) from None
 

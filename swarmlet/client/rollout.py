@@ -117,7 +117,9 @@ def follow(
                 yield results[-1]
                 if pending and status.end is End.HOMELESS and cause_of(item).code == LOST:
                     # Those that need it would wait for as long as a person takes to decide.
-                    reporter.say("the rest goes on without being watched; look: stratoswarm ps")
+                    reporter.say(
+                        "the deployment continues in the background; to check on it, run  stratoswarm ps"
+                    )
                     return
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
                 raise timed_out(followed.told, item, limit)

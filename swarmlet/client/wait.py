@@ -42,7 +42,7 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadVi
             say=reporter.say,
         )
     except Exception:
-        reporter.say(f"the cluster accepted {item.name}, which goes on: stratoswarm inspect {item.name}")
+        reporter.say(f"the cluster accepted {item.name}, which continues: stratoswarm inspect {item.name}")
         raise
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
@@ -186,7 +186,7 @@ def push_adviser(api: Api, reporter: Reporter) -> Callable[[WorkloadView], None]
 
         asked.add(image)
         if has_image(image):
-            step = f"stratoswarm image push {image}, then start {item.name} anew"
+            step = f"stratoswarm image push {image}, then start {item.name} again"
             if api.users.me().scope:
                 step = f"put it into a registry, or ask an administrator for  {step}"
             reporter.say(f"this machine has {image}; next: {step}")
@@ -211,8 +211,8 @@ def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
 
 
 def _waiting(item: WorkloadView) -> str:
-    missing = "a node that is away" if item.waits_for is WaitsFor.NODE else "room"
-    return f"{item.name} waits for {missing} and starts by itself then: {item.reason}{remedy_of(item)}"
+    missing = "a node that is offline" if item.waits_for is WaitsFor.NODE else "room"
+    return f"{item.name} waits for {missing} and then starts automatically: {item.reason}{remedy_of(item)}"
 
 
 def remedy_of(item: WorkloadView) -> str:

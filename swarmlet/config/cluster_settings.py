@@ -41,8 +41,8 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "data_dir", parse.path("directory"), None,
         "the directory for the cluster's database, its certificate authority and its keys",
-        "keep it on a lasting disk of this machine and back it up each night (stratoswarm cluster backup): "
-        "it holds the whole cluster. Only its owner may open it; the admin socket is in it too",
+        "keep it on a persistent local disk and back it up each night (stratoswarm cluster backup): it holds"
+        " the whole cluster. Only its owner may open it; the admin socket is in it too",
         flag="--data-dir", is_path=True,
         default_shown="/data in a container that has it; else /var/lib/stratoswarm for root; "
         "else ~/.local/state/stratoswarm",
@@ -59,22 +59,22 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "port", parse.port(free=True), "7946",
         "the cluster's port: TCP for nodes, UDP for gossip between them",
-        "a port that you choose must be free; without a choice the coordinator takes another free port when "
-        "7946 is taken (Docker Swarm uses it too), and says which",
+        "a port that you choose must be free; by default the coordinator picks another free port when 7946"
+        " is taken (Docker Swarm uses it too), and logs it",
         related="nodes need the same number in SWARM_DISCOVERY_PORT only for addresses without a port",
         flag="--port",
     ),
     Setting(
         "second_port", parse.optional(parse.port(), "off"), "off",
         "a second TCP port with the same service",
-        "use 443 for devices in networks that allow no other port; ports below 1024 need "
-        "CAP_NET_BIND_SERVICE, which services of the system have",
+        "use 443 for devices in networks that allow no other port; ports below 1024 need"
+        " CAP_NET_BIND_SERVICE, which system services have",
         related="must differ from STRATOSWARM_PORT",
         flag="--second-port",
     ),
     Setting(
         "advertise", parse.peers(4), None,
-        "the addresses at which nodes reach the coordinator, best first; tokens hold them",
+        "the addresses at which nodes reach the coordinator, best first; join tokens include them",
         "set it behind NAT and in a bridged container; with a DNS name the cluster can move to another "
         "machine. Without it the coordinator gives the addresses of its machine",
         related="an address without a port gets STRATOSWARM_PORT",
@@ -82,41 +82,42 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "api", parse.optional(parse.listener(7947), "off"), "off",
-        "where the coordinator answers people and programs on other machines (HTTPS)",
-        "with 0.0.0.0 it listens on port 7947 of every address of this machine. Everybody needs a token:  "
-        "stratoswarm users invite NAME  makes the first one. With off only this machine uses the cluster. "
-        "Without the setting it stays as  stratoswarm cluster api  or  up --api  said last",
+        "the address of the HTTPS API for remote users and programs",
+        "with 0.0.0.0 it listens on port 7947 of every address of this machine. Everybody needs a token:"
+        "  stratoswarm users invite NAME  makes the first one. With off only this machine uses the cluster."
+        " If unset, the last choice made with  stratoswarm cluster api  or  up --api  applies",
         related="other machines reach it at the hosts of STRATOSWARM_ADVERTISE",
         flag="--api",
     ),
     Setting(
         "api_cert", parse.path("file"), None,
-        "a certificate of your own for STRATOSWARM_API, with those that signed it (PEM)",
-        "leave it out: the coordinator makes one, which invitations vouch for. Browsers warn of that one, so "
-        "bring one for a DNS name if people open the dashboard there. The coordinator sees when it changes",
+        "your own TLS certificate for STRATOSWARM_API, with its chain (PEM)",
+        "by default the coordinator creates a certificate, and invitations pin it. Browsers warn about that"
+        " certificate, so provide your own if users open the dashboard by a DNS name. The coordinator"
+        " reloads the file when it changes",
         related="needs STRATOSWARM_API_KEY",
         is_path=True, default_shown="made by the coordinator",
     ),
     Setting(
         "api_key", parse.path("file"), None,
-        "the key of that certificate (PEM)",
+        "the private key of the API's certificate (PEM)",
         "only the coordinator's user may be able to read it",
         related="needs STRATOSWARM_API_CERT",
         is_path=True, default_shown="made by the coordinator",
     ),
     Setting(
         "api_proxy", parse.networks(8), None,
-        "reverse proxies that people sign in at: the coordinator believes them who sends a request",
-        "name the address from which the proxy connects to STRATOSWARM_API, and no other: whoever connects "
-        "from there can be anybody. With 127.0.0.1 that is each program on the coordinator's machine",
+        "the reverse proxies that the coordinator trusts to authenticate users",
+        "list only the address from which the proxy connects to STRATOSWARM_API: whoever connects from there"
+        " can impersonate any user. With 127.0.0.1 that is each program on the coordinator's machine",
         related="the name is in STRATOSWARM_API_PROXY_HEADER",
         default_shown="none",
     ),
     Setting(
         "api_proxy_header", parse.header(), "X-Forwarded-User",
-        "the header in which such a proxy names the person",
+        "the header in which a trusted proxy sends the user's name",
         "the proxy has to set it in each request, in place of one that the browser sent",
-        related="from all other addresses it counts nothing",
+        related="the header is ignored in requests from other addresses",
     ),
     Setting(
         "local_logins", parse.truth(), "false",
@@ -127,14 +128,14 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "max_unproven", parse.whole(1, 65_536, "connections"), "256",
-        "the most connections at a time of devices that have not proved yet that they are nodes",
+        "the maximum number of unauthenticated connections at a time",
         "with the default such connections use at most 16 MB; further ones wait in the kernel. Raise it "
         "when a thousand devices join at the same moment",
         related="it counts all addresses together, STRATOSWARM_MAX_PER_ADDRESS counts each of them",
     ),
     Setting(
         "max_per_address", parse.whole(1, 65_536, "connections"), "32",
-        "the most such connections from one IP address",
+        "the maximum number of unauthenticated connections from one IP address",
         "raise it when many devices share one address (NAT); the coordinator closes further ones",
         related="a value above STRATOSWARM_MAX_UNPROVEN has no effect",
     ),
@@ -150,16 +151,16 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "gossip_ms", parse.optional(parse.whole(200, 60_000, "milliseconds"), "off"), "1000",
-        "how often each member probes another by gossip (UDP) while something is amiss",
-        "otherwise it waits six times as long, but at most 6 s unless this is more. At 1000 all members "
-        "know of a crash after 2 to 4 s, and gossip takes some 7 MB a day of each; off is no gossip. Work "
-        "does not depend on gossip",
+        "how often each member probes another by gossip (UDP) while a failure is suspected",
+        "at other times the interval is six times as long, up to 6 s, and never shorter than this value. At"
+        " 1000 all members know of a crash after 2 to 4 s, and gossip uses about 7 MB a day per node; off"
+        " disables gossip. Workloads do not depend on gossip",
         related="it uses UDP at STRATOSWARM_PORT here and at SWARM_DISCOVERY_PORT on nodes",
         flag="--gossip-ms",
     ),
     Setting(
         "log_level", parse.choice(("debug", "info", "warn", "error"), {"warning": "warn"}), "info",
-        "the least important messages that the coordinator logs",
+        "the log level of the coordinator",
         "at info the coordinator logs every change of state, at debug also every message to and from nodes, "
         "and never a secret. Except at debug, it logs a line that repeats five times, then once a minute "
         "with the number of repeats",
@@ -168,35 +169,35 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "log_format", parse.choice(("auto", "json", "console")), "auto",
         "the format of log lines",
-        "with auto they are plain lines on a terminal and JSON, one object a line, anywhere else",
+        "with auto, logs are plain text on a terminal and JSON Lines elsewhere",
         flag="--log-format",
     ),
     Setting(
         "max_logs_mb", parse.whole(1, 16_000_000, "megabytes (10^6 bytes)"), "1000",
-        "the most disk space for the kept output of workloads",
-        "the coordinator keeps what workloads with logs: {keep: 7d} write, packed to about a tenth. Where "
-        "there is too much, the oldest goes first",
-        related="the output is in STRATOSWARM_DATA_DIR, and not in backups",
+        "the disk space limit for stored workload logs",
+        "the coordinator stores the logs of workloads that set logs: {keep: 7d}, compressed to about a"
+        " tenth. At the limit it deletes the oldest logs first",
+        related="the logs are in STRATOSWARM_DATA_DIR, and not in backups",
     ),
     Setting(
         "agents_dir", parse.path("directory"), None,
-        "the directory with the agents that the cluster hands out: swarmlet-x86_64, swarmlet-arm64 and "
-        "swarmlet-armv7, each with its .sig",
+        "the directory with the agent programs that nodes download: swarmlet-x86_64, swarmlet-arm64 and"
+        " swarmlet-armv7, each with its .sig",
         "leave it unset with a release's archive and in the image. Set it for a coordinator that pip "
         "installed",
         is_path=True, default_shown="the directory of the program",
-        related="a version that came by stratoswarm cluster update hands out the agents that came with it",
+        related="after stratoswarm cluster update, the coordinator serves the agents of that release",
     ),
     Setting(
         "updates", parse.truth(), "true",
         "whether the cluster may update this coordinator (stratoswarm cluster update)",
-        "with false it stays as it is until you install another version. It takes only signed, higher "
-        "versions in any case",
-        related="a coordinator that pip installed takes none",
+        "with false you have to install updates yourself. Either way, only signed, newer versions are"
+        " accepted",
+        related="the cluster cannot update a coordinator that was installed with pip",
     ),
     Setting(
         "update_keys", parse.public_keys(8), None,
-        "the only keys whose programs this coordinator takes as updates",
+        "the signing keys that this coordinator trusts for updates",
         "set it when you sign with another key than before: each .sig file names its key",
         default_shown="the key of the program's builder",
     ),

@@ -44,7 +44,7 @@ def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) 
         fix = "create it, or mount the disk that has it"
         return FoundFolder(f"there is no folder {folder.path}", fix, is_missing=True)
     if not stat.S_ISDIR(status.st_mode):
-        return FoundFolder(f"{folder.path} is no folder", "name the folder that holds it")
+        return FoundFolder(f"{folder.path} is not a folder", "name the folder that holds it")
     if remember:
         remember_disk(folder, path, mounts, data_dir)
     by_group = status.st_mode & _OTHERS != _OTHERS and status.st_mode & _GROUP == _GROUP and status.st_gid

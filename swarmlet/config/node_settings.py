@@ -90,13 +90,13 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "node_name", parse.node_name(), None,
         "the name of this node in the cluster",
-        "leave it unset to use the host's name; set it when hosts share one image. "
-        "Capital letters become small ones. If another node has the name, the cluster adds a number to it",
+        "leave it unset to use the host's name; set it when hosts share one image. The name is converted to"
+        " lowercase. If another node has the name, the cluster adds a number to it",
         flag="--node-name", default_shown="the host's name",
     ),
     Setting(
         "log_level", parse.choice(("debug", "info", "warn", "error"), {"warning": "warn"}), "info",
-        "the least important messages that the agent logs",
+        "the log level of the agent",
         "at info the agent logs every change of state, at debug also every message to and from the cluster, "
         "and never a secret. Except at debug, it logs a line that repeats five times, then once a minute "
         "with the number of repeats",
@@ -105,22 +105,22 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "log_format", parse.choice(("auto", "json", "console")), "auto",
         "the format of log lines",
-        "with auto they are plain lines on a terminal and JSON, one object a line, anywhere else",
+        "with auto, logs are plain text on a terminal and JSON Lines elsewhere",
         flag="--log-format",
     ),
     Setting(
         "log_export", parse.choice(("none", "cluster")), "none",
         "where log lines go besides standard error",
-        "with cluster the coordinator keeps them for 7 days, also when this device is gone: "
-        "stratoswarm nodes logs NODE. What the agent logs while it is cut off follows later",
+        "with cluster the coordinator keeps them for 7 days, also when this node is gone: stratoswarm nodes"
+        " logs NODE. Lines logged while offline are sent later",
         related="STRATOSWARM_MAX_LOGS_MB bounds what the coordinator keeps",
     ),
     Setting(
         "data_dir", parse.path("directory"), None,
         "the directory for the node's identity and its journal of assignments",
-        "it must survive restarts: a device that loses it has to join again with a new token. In a "
-        "container mount a volume there. Three megabytes are enough: two for the output of ended workloads, "
-        "128 kilobytes as a reserve for a full disk. The agent writes to it only when something changes",
+        "it must survive restarts: a device that loses it has to join again with a new token. In a container"
+        " mount a volume there. Three megabytes are enough: two for the logs of finished workloads, 128"
+        " kilobytes as a reserve for a full disk. The agent writes to it only when something changes",
         related="the private directories of workloads are in it, see SWARM_MAX_STORAGE_GB",
         flag="--data-dir", is_path=True,
         default_shown="/data in a container that has it; else /var/lib/swarmlet for root; "
@@ -129,10 +129,10 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "run_as", parse.optional(parse.user(), "none"), None,
         "the user that an agent changes to when you start it as root, as UID or UID:GID",
-        "leave it as the image sets it. Before the change the agent reads the token file, gives the data "
-        "directory to that user and takes the group of the container engine's socket. With none the agent "
-        "stays root and gives each process workload a user and a control group of its own. It has no effect "
-        "on an agent that you start as another user",
+        "leave it as the image sets it. Before the change the agent reads the token file, gives the data"
+        " directory to that user and takes the group of the container engine's socket. With none the agent"
+        " stays root and gives each process workload a user and a cgroup of its own. It has no effect on an"
+        " agent that you start as another user",
         related="the agent gives files of root in SWARM_DATA_DIR to this user",
         default_shown="none; 10001:10001 in the image",
     ),
@@ -163,9 +163,9 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "api_port", parse.port(free=True), "8080",
         "the TCP port of the local API: /health, /cluster/status, /metrics",
-        "it listens on loopback only. A port that you choose must be free; without a choice the agent takes "
-        "another free port when 8080 is taken, and says which. The agent of `stratoswarm up` also does so "
-        "when a workload needs 8080",
+        "it listens on loopback only. A port that you choose must be free; by default the agent picks"
+        " another free port when 8080 is taken, and logs it. The agent of `stratoswarm up` also does so when"
+        " a workload needs 8080",
         related="must differ from SWARM_METRICS_PORT",
         flag="--api-port",
     ),
@@ -178,7 +178,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "max_memory_mb", parse.optional(parse.whole(16, 16_000_000, "megabytes (10^6 bytes)"), "none"), None,
-        "the most memory all workloads together may use",
+        "the memory limit for all workloads together",
         "leave about 150 MB for the system and the agent. It limits each workload and their sum; the "
         "cluster places work that does not fit on another node or lets it wait. A workload without --memory "
         "counts as an eighth of it and may use what the others leave free",
@@ -187,7 +187,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "max_cpu_cores", parse.optional(parse.decimal(0.1, 4096, "cores"), "none"), None,
-        "the most processor time all workloads together may use, in cores",
+        "the CPU limit for all workloads together, in cores",
         "for a laptop that you work on, half of its cores is a good value; 0.5 is half a core. More cores "
         "than the device has set no limit. A workload without --cpu counts as an eighth of it and may use "
         "what the others leave free",
@@ -196,14 +196,14 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "max_storage_gb",
         parse.optional(parse.decimal(0.1, 1_000_000, "gigabytes (10^9 bytes)"), "none"), None,
-        "the most disk space that the private directories of all workloads together may use",
+        "the disk space limit for the private directories of all workloads together",
         "keep a tenth of the disk free: a full one stops workloads, and SD cards wear faster when full",
         related="these directories are in SWARM_DATA_DIR",
         flag="--max-storage-gb", default_shown="none",
     ),
     Setting(
         "readable_dirs", parse.directories(32), None,
-        "further directories of this device that process workloads may read and run programs from",
+        "additional host directories that process workloads may read and run programs from",
         "without it they read the system's directories (/usr, /etc, /opt and the like), their own "
         "directory, and the program that you start with its installation or virtual environment. Name here "
         "the directories of other scripts, data and models, such as /home/pi/garden,/srv/models. Workloads "
@@ -215,17 +215,17 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "host_ports", parse.ports(32), None,
-        "the ports of this device that containers may open to others",
-        "without it containers are reached at published ports alone. A workload with  host: 80  "
-        "runs only on devices that allow port 80 here, such as 80,8000-8010",
+        "the host ports that containers may open",
+        "by default containers are reachable only at published ports. A workload with  host: 80  runs only"
+        " on nodes that allow port 80 here, such as 80,8000-8010",
         default_shown="none",
     ),
     Setting(
         "direct_port", parse.optional(parse.port(), "off"), "off",
         "a TCP port at which other nodes of the cluster may connect to this one",
-        "without it, connections between workloads on two nodes pass through the coordinator. One of the two "
-        "nodes needs it, such as 7948; both prove themselves by their certificates",
-        related="it opens once a workload of this node has names",
+        "without it, connections between workloads on two nodes pass through the coordinator. One of the two"
+        " nodes needs it, such as 7948; both authenticate with their certificates",
+        related="the port opens once a workload on this node uses service names",
     ),
     Setting(
         "devices", parse.devices(), None,
@@ -250,7 +250,7 @@ SETTINGS: tuple[Setting, ...] = (
         "whether administrators of the cluster may run privileged containers here",
         "such a container can do anything on this device. `swarmlet privileged on` allows the same, unless "
         "this setting is false. No token and no command of the cluster can allow it",
-        default_shown="as `swarmlet privileged` said; else false",
+        default_shown="as set with `swarmlet privileged`; otherwise false",
     ),
     Setting(
         "docker_host", parse.engine(), "auto",
@@ -277,23 +277,24 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "allow_exec", parse.truth(), None,
-        "whether the cluster's operators may run commands and copy files inside the workloads of this device",
+        "whether the cluster's operators may run commands and copy files inside the workloads on this node",
         "with true, stratoswarm exec, cp and run --like work here. They can do what the workload may do, and "
         "nothing more. The coordinator records each use. Without this setting they work if the device joined "
         "with a token that allowed exec, as the node of stratoswarm up does",
-        default_shown="as its token said",
+        default_shown="what the join token allowed",
     ),
     Setting(
         "metered", parse.choice(("auto", "yes", "no")), "auto",
-        "whether the connection of this device is paid by what it carries, or has a monthly limit",
-        "with auto the agent asks NetworkManager, and knows mobile modems and phones. With yes, other nodes "
-        "get new work first, and nothing moves here by itself",
+        "whether this node's connection is metered (billed by usage, or capped)",
+        "with auto the agent asks NetworkManager, and detects mobile modems and phones. With yes, other"
+        " nodes get new workloads first, and nothing moves here automatically",
     ),
     Setting(
         "cloud", parse.choice(("auto", "off", *PROVIDERS)), "auto",
-        "the provider of this machine, whose metadata service tells its zone, its type and its interruption",
-        "with auto the agent knows the provider by the firmware's tables, and asks nothing on other "
-        "machines. With off it never asks",
+        "the cloud provider of this machine, whose metadata service reports its zone, instance type and"
+        " interruption notices",
+        "with auto the agent detects the provider from the firmware, and sends no requests outside a cloud."
+        " With off it never contacts the metadata service",
     ),
     Setting(
         "cloud_metadata", parse.peer(), "169.254.169.254",
@@ -303,7 +304,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "low_data", parse.choice(("auto", "true", "false"), {"yes": "true", "no": "false"}), "auto",
-        "whether this node spares data: it uses under 1 MB a day while it is idle",
+        "whether this node runs in low-data mode, which uses under 1 MB a day when idle",
         "the node then sends one heartbeat a minute and does not gossip, and its loss is noticed after 5 "
         "minutes. With auto the label swarmlet/low-data decides, and without that label a metered connection",
         related="SWARM_METERED says whether the connection is metered",
@@ -311,13 +312,13 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "updates", parse.truth(), "true",
         "whether the cluster may update this agent (stratoswarm nodes update)",
-        "with false it stays as it is until you install another version. It takes only signed, higher "
-        "versions in any case",
-        related="an agent that pip installed takes none",
+        "with false you have to install updates yourself. Either way, only signed, newer versions are"
+        " accepted",
+        related="the cluster cannot update an agent that was installed with pip",
     ),
     Setting(
         "update_keys", parse.public_keys(8), None,
-        "the only keys whose programs this agent takes as updates",
+        "the signing keys that this agent trusts for updates",
         "set it when you sign with another key than before: each .sig file names its key",
         default_shown="the key of the program's builder, and those that the cluster named at the join",
     ),

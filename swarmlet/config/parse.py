@@ -268,7 +268,7 @@ def devices() -> Parser:
     def read(text: str) -> tuple[lent.Listed, ...]:
         entries = [_device(*map(str.strip, part.partition("=")[::2])) for part in text.split(",")]
         if len(entries) > lent.MOST:
-            raise NotAcceptedError(f"{lent.MOST} are the most")
+            raise NotAcceptedError(f"the limit is {lent.MOST}")
         return tuple(dict.fromkeys(entries))
 
     return Parser(f"{', '.join(lent.USUAL)} or NAME=/dev/PATH, with commas between them", read)
@@ -279,7 +279,7 @@ def _device(name: str, path: str) -> lent.Listed:
         raise NotAcceptedError(f"name it: {lent.name_of(name) or 'NAME'}={name}")
     name = name.lower()
     if not re.match(lent.NAME, name):
-        raise NotAcceptedError("a name has small letters, digits and inner hyphens" if name else "")
+        raise NotAcceptedError("a name has lowercase letters, digits and inner hyphens" if name else "")
     if not path:
         if name not in lent.USUAL:
             suggestion = near_miss(name, tuple(lent.USUAL))
@@ -297,7 +297,7 @@ def folders() -> Parser:
     def read(text: str) -> tuple[ListedFolder, ...]:
         entries = [_folder(*map(str.strip, part.partition("=")[::2])) for part in text.split(",")]
         if len(entries) > MOST_FOLDERS:
-            raise NotAcceptedError(f"{MOST_FOLDERS} are the most")
+            raise NotAcceptedError(f"the limit is {MOST_FOLDERS}")
         if len({entry.name for entry in entries}) < len(entries):
             raise NotAcceptedError("two folders have one name")
         return tuple(entries)
@@ -307,7 +307,7 @@ def folders() -> Parser:
 
 def _folder(name: str, path: str) -> ListedFolder:
     if not re.match(lent.NAME, name):
-        raise NotAcceptedError("a name has small letters, digits and inner hyphens: films=/srv/films")
+        raise NotAcceptedError("a name has lowercase letters, digits and inner hyphens: films=/srv/films")
     read_only, path = path.endswith(":ro"), path.removesuffix(":ro").rstrip("/") or "/"
     if not path.startswith("/") or {"", ".", ".."} & {*path[1:].split("/")} - {""} or not path.isprintable():
         raise NotAcceptedError(f"{name} needs the whole path of its folder: {name}=/srv/{name}")

@@ -12,15 +12,15 @@ from swarmlet.model.classification import NODE_CLASSES, RULES, Rule
 from swarmlet.model.node_conditions import MEANINGS
 
 _AILMENTS = """\
-## What the agent logged
+## Agent logs
 The agent writes its log lines to standard error, where `docker logs` or `journalctl` shows them. It also keeps the last 128 KB in memory, so that you can
-read them from the coordinator: `stratoswarm nodes logs NODE`, with `--follow`, `--tail`, `--since` and `--timestamps` as for a workload's output. With
+read them from the coordinator: `stratoswarm nodes logs NODE`, with `--follow`, `--tail`, `--since` and `--timestamps` as for a workload's logs. With
 `SWARM_LOG_EXPORT=cluster` the coordinator keeps the lines of that agent for 7 days.
 
-## What ails a node
+## Node conditions
 
-`stratoswarm nodes ls` shows these words beside a node's state, and `stratoswarm nodes inspect` explains them. On the node `swarmlet health` shows more.
-Work that runs on the node goes on. A service moves only if its new copy may run beside the old one, and does not come back by itself.
+`stratoswarm nodes ls` shows these conditions beside a node's state, and `stratoswarm nodes inspect` explains them. On the node `swarmlet health` shows more.
+Workloads on the node keep running. A service moves only if its new replica may run beside the old one, and does not move back automatically.
 """
 
 _INTRODUCTION = """\
@@ -34,11 +34,11 @@ lists all of them in one `SWL-401` and does not start.
 
 - **Variables**: an empty variable counts as not set. The program removes one pair of quotation marks, spaces around a value and a comment after it, because
   `docker run --env-file` keeps them. A path begins with `/` or `~`; `$HOME` and the like do not work.
-- **Misspelled variables**: the program refuses a variable that begins with `SWARM_` and nearly is a setting, and warns of others. It ignores the variables
+- **Misspelled variables**: the program refuses a variable that begins with `SWARM_` and closely resembles a setting, and warns about others. It ignores the variables
   that Kubernetes sets in a pod for a Service named `swarm...`.
-- **The configuration file** is TOML, with one `name = value` a line. The names are those of the variables in small letters, without the prefix. The program refuses
+- **The configuration file** is TOML, with one `name = value` a line. The names are those of the variables in lowercase, without the prefix. The program refuses
   unknown names. `--config PATH` names a file; without it the program reads the default file if it exists.
-- **Encodings**: files are UTF-8 or UTF-16 (which Windows calls Unicode), with any line ends.
+- **Encodings**: files are UTF-8 or UTF-16 (which Windows calls Unicode), with any line endings.
 - **Sizes** are decimal: a megabyte is 10^6 bytes, a gigabyte 10^9.
 """
 
@@ -73,17 +73,17 @@ _PLACES = """\
 | 8080 | TCP | the agent on loopback: `/health`, `/cluster/status`, `/metrics` | always |
 | 9090 | TCP | the agent on loopback: `/metrics` alone | with `SWARM_METRICS_PORT=9090` |
 | 7947 | UDP | several coordinators: a new address of another one, by broadcast | while one of them is missing |
-| 7947 | TCP | the coordinator: people and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
+| 7947 | TCP | the coordinator: users and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
 | 80, 443 | TCP | the agent on the node of the proxy: visitors of [domains](../concepts/domains.md#the-proxy) | after `stratoswarm domains on` |
-| one that you choose | TCP | the agent: [other nodes](../concepts/names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there has names |
+| one that you choose | TCP | the agent: [other nodes](../concepts/names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there uses service names |
 | published ones | TCP, UDP | the agent: [clients of its replicas](../concepts/ports.md#on-the-node-too) | with the permission `ports` |
 | free ones | TCP | the agent on loopback: [the names of processes](../concepts/names.md#processes) | while such a process runs |
 
-If a default port is taken, the program uses a free one and says which. A port that you chose must be free (`SWL-304`).
+If a default port is taken, the program uses a free one and logs it. A port that you chose must be free (`SWL-304`).
 The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
-the new one. A device that joined keeps 8080. `8080:80` then opens at the coordinator's machine, and not on that device.
+the new one. Any other node keeps 8080. `8080:80` then opens at the coordinator's machine, and not on that node.
 In a bridged container you cannot publish port 8080, because the agent listens on loopback inside the container: run
 `docker exec swarmlet /swarmlet health`, or use `--network host`.
 
@@ -110,9 +110,9 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 |---|---|---|
 | the cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, `32b09f17` |
 | backup of a cluster | 1 | `83b5fb21` |
-| what coordinators keep together: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`; an older coordinator refuses the database beside it |
-| API tokens, invitations of people and of coordinators | 1 | `83b5fb21` |
-| what somebody is logged in to: `~/.config/stratoswarm/contexts` | 1 | `83b5fb21` |
+| the shared state of coordinators: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`; an older coordinator refuses the database beside it |
+| API tokens, invitations of users and of coordinators | 1 | `83b5fb21` |
+| saved logins: `~/.config/stratoswarm/contexts` | 1 | `83b5fb21` |
 | what a node that votes keeps for the coordinators: `identity/votes` | 1 | `83b5fb21` |
 | a node's identity, its journal, the join token, the control protocol | 1 | `c0fc4cf` |
 | removed nodes that a node knows of: `identity/removals`; its key for secrets: `secrets/key` | 1 | `83b5fb21` |
@@ -120,24 +120,23 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | reserve of a node's journal: `reserve-a`, `reserve-b` | 1 | `83b5fb21`; an older agent does not read them |
 | that a node's cluster removed or replaced it: the empty file `identity/removed` | 1 | `32b09f17`; an older agent does not read it |
 | which restore copied a node's identity, and whether this is the copy: `identity/copied` | 1 | `32b09f17`; an older agent does not read it |
-| why a coordinator ended for good: `ended.json` | 1 | `32b09f17`; an older version does not read it |
+| why a coordinator stopped permanently: `ended.json` | 1 | `32b09f17`; an older version does not read it |
 | the volumes that a node knows of: `volumes-known/` | 1 | `32b09f17`; an older agent does not read it |
 | a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | `32b09f17` |
 | updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | `32b09f17`; an older version does not read them |
-| which restore a cluster comes from, which one outranks it, and whether it is a trial: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
-| the disks of lent folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
+| which restore a cluster comes from, which one outranks it, and whether it is a test restore: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
+| the disks of shared folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
 | what was deployed to a file that a service writes to: `deployed` in its volume | 1 | 0.3.0; an older agent gets no such volume |
-| what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; \
-an older agent restores it as a file of the volume |
+| what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
 | ephemeral tokens and nodes in the cluster's database | 17 | 0.3.0; all coordinators need it before such a token is made |
 | the token of an ephemeral node: `identity/token`; the token, boot and hardware of a join, in the identity | 1 | 0.3.0; an older agent reads neither |
-| the outputs of ended tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
+| the outputs of finished tasks: `results/` | 1 | 0.3.0; an older agent neither reads nor removes it |
 | a workload with a standalone Python or a lease; builds on a client: `~/.local/share/stratoswarm/python` | 1 | 0.3.0; an older agent gets no workload with a build |
 | a workload with Services, with domains, or that is their proxy: the optional `pod`, `domains` and `proxy` | 1 | 0.3.0; an older coordinator ignores them, and an older agent gets no proxy |
 | a node's names and ports: the optional `network` in its journal | 1 | 0.3.0; an older agent ignores it |
-| backup of an application's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
-| backup of an application's volumes, with holes and extended attributes | 2 | 0.3.0 |
+| backup of an app's volumes | 1 | `32b09f17`; a newer format is refused (`SWL-574`) |
+| backup of an app's volumes, with sparse files and extended attributes | 2 | 0.3.0 |
 | off-site copies: the recovery sheet; the cluster's backup inside `swarmlet-cluster-TIME.tar` | 1 | 0.4.0; for an older version, take `cluster.tar` out of it with `tar` |
 | a backup that is never deleted: `NAME.tar.keep`; where a volume's backup is: the optional `verified`; a volume that a restored node lacks: `expected` | 1 | 0.4.0; an older agent reads none of them |
 | a workload that was pruned or removed: the optional `dropped` | 1 | 0.4.0; an older coordinator ignores it |
@@ -149,7 +148,7 @@ an older agent restores it as a file of the volume |
 ## In a container
 
 The agent starts as root to read the token file, to take over `/data` and to learn the group of the engine's socket. Then it changes to the user in
-`SWARM_RUN_AS` for good. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
+`SWARM_RUN_AS` permanently. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
 The agent keeps `NET_BIND_SERVICE` alone, for [published ports below 1024](../concepts/ports.md#ports-below-1024).
 If you start it with `--user 1234`, `/data` and the token file must belong to that user, and to use the engine's socket the container needs `--group-add`.
 The agent warns at each start, and in `swarmlet status`, if the data directory is not a volume or is in memory.
@@ -161,19 +160,19 @@ The agent warns at each start, and in `swarmlet status`, if the data directory i
 | 0 | the agent works, or it is starting, joining or cut off from its cluster (*degraded*) | no: it tries again by itself |
 | 1 | a part is failing, or no agent answers within 5 s | perhaps |
 
-If a join fails, the container ends with the exit code of the error, and `--restart unless-stopped` tries again. On `docker stop` the agent leaves containers running, asks
-processes to end and kills them after at most 8 s, so that it ends within Docker's 10 s.
+If a join fails, the container exits with the exit code of the error, and `--restart unless-stopped` tries again. On `docker stop` the agent leaves containers running, asks
+processes to exit and kills them after at most 8 s, so that it exits within Docker's 10 s.
 
 ## Container engines
 
 A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses the first socket that its user may use: Docker's, Podman's
 (`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
-The engine may start after the agent, end, or be updated: the cluster knows it within seconds, and places the work that waits. Once the agent has used an
-engine, it takes another one only after its own restart. `swarmlet status` says why it cannot use one.
-An engine with a newer API than 1.51 (Docker 28.5) is asked in 1.51, or in its oldest if that is newer. `doctor`, the agent's start and `why` say so, and name an
+The engine may start after the agent, stop, or be updated: the cluster notices within seconds, and places pending workloads. Once the agent has used an
+engine, it switches to another one only after its own restart. `swarmlet status` says why it cannot use one.
+With an engine whose API is newer than 1.51 (Docker 28.5), the agent uses 1.51, or the engine's oldest supported version if that is newer. `doctor`, the agent's start and `why` say so, and name an
 engine that is too old.
 
-**User**: a container runs as the user of its image. If that is root, or the image names none, it begins as root, as start scripts expect, where the node's owner allows that. Else it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
+**User**: a container runs as the user of its image. If that is root, or the image names none, it starts as root, as start scripts expect, where the node's owner allows that. Otherwise it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
 
 | who allows that | how |
 |---|---|
@@ -181,36 +180,36 @@ engine that is too old.
 | the owner of a node that joined before | `stratoswarm nodes grant NODE --allow root` |
 | an engine that runs without root, or maps users | nobody has to |
 
-Root in a container may give files away, change its user, end processes, listen below port 1024, use `chroot` and give rights to programs (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing begins as root.
+Root in a container may change file owners, switch users, kill processes, listen below port 1024, use `chroot` and set file capabilities (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing starts as root.
 
-**Network**: a container has a network of its own, or [that of its application](../concepts/names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
+**Network**: a container has a network of its own, or [that of its app](../concepts/names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
 
 | permission | what a container can do then |
 |---|---|
-| `host-network` | use the device's own network (`network: host`), as home automation needs to find devices. It reaches every port of the device, also those that listen on 127.0.0.1 alone |
+| `host-network` | use the host's network (`network: host`), as home automation needs to find devices. It reaches every port of the node, also those that listen on 127.0.0.1 alone |
 | `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
-| `ports` | have its published ports [open on the device too](../concepts/ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#what-a-program-sees-of-its-visitor) |
+| `ports` | have its published ports [open on the node too](../concepts/ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#what-a-program-sees-of-its-visitor) |
 
-**Files**: a container may write wherever its image lets its user, and to `/tmp`. That lies on the disk, is gone with the container, and counts in `SWARM_MAX_STORAGE_GB`; a container that writes more is ended.
-`/run` (8 MB) and `/dev/shm` are in memory, and count as the container's. A container that may not begin as root also owns the directories below `/var` and in its working directory that the image leaves empty.
+**Files**: a container may write wherever its user has permission, and to `/tmp`. These files are on disk, are deleted with the container, and count towards `SWARM_MAX_STORAGE_GB`; a container that writes more is stopped.
+`/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory. A container that may not start as root also owns the directories below `/var` and in its working directory that the image leaves empty.
 
 With `isolation: strict` or `container: {read_only: true}` it may write only to its volumes, `/tmp`, `/run` and those empty directories. All but the volumes are then in memory, and hold 64 MB each.
 
-**Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of what the device can have: 8192, or 2048 with 1 GB of memory.
+**Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of what the node can have: 8192, or 2048 with 1 GB of memory.
 
-**SELinux**, as on Fedora and RHEL, lets containers open only files with their label. Volumes and secrets get it by themselves. A lent folder needs
-`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` names; the agent never changes your labels. Lent devices need
+**SELinux**, as on Fedora and RHEL, lets containers open only files with their label. Volumes and secrets are labelled automatically. A shared folder needs
+`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` names; the agent never changes your labels. Shared devices need
 `sudo setsebool -P container_use_devices on`, and an agent in a container `--security-opt label=disable` to use the engine's socket.
 
-If a container fails for lack of rights, `stratoswarm ps` says what helps.
+If a container fails for lack of permissions, `stratoswarm ps` suggests a fix.
 
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
-for a container the constraint `arch` means the engine's. `swarmlet doctor` says if a device is one.
+for a container the constraint `arch` means the engine's architecture. `swarmlet doctor` reports such a system.
 
-**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#images-without-a-registry). Any other that it does not have it pulls. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#images-without-a-registry). The node pulls other missing images from their registries. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
 If the registry does not have the image or refuses it, the workload fails at once.
 
-With Podman install `catatonit` too: without it a program may ignore a stop. Containers go on while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows what they wrote meanwhile.
+With Podman install `catatonit` too: without it a program may ignore a stop. Containers keep running while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows their logs from that time.
 """
 
 _PROCESSES = """\
@@ -220,24 +219,24 @@ _PROCESSES = """\
 |---|---|---|
 | the system and its program to read, its own directory (`$HOME`) to write | Landlock, Linux 5.13 | before that: what its user may read and write |
 | if the agent is root, a user of its own with a name, such as `swarmlet-47365`, which ssh and git need | its own copy of `/etc/passwd` and `/etc/group`, by the mounts of the next row; after a second also the record, for `ps` | a record in `/run/userdb`, for systemd 249 or newer with `libnss-systemd`; else the name is only in `$USER` and `$LOGNAME` |
-| its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it ends | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the units of `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
-| the memory that it asked for, or all that the node allows workloads | a control group, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
-| the same for processor time | a control group | the agent pauses it for moments after it has used its share (`pauses`) |
-| 256 processes and threads; if it needs more and fails, `inspect` says so | a control group | a limit of its user, if the agent is root |
+| its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it exits | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the units of `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
+| the memory that it asked for, or all that the node allows workloads | a cgroup, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
+| the same for CPU time | a cgroup | the agent pauses it briefly after it has used its share (`pauses`) |
+| 256 processes and threads; if it needs more and fails, `inspect` says so | a cgroup | a limit of its user, if the agent is root |
 | the disk space that the node allows all workloads together | a limit of the kernel for each file; the agent counts all files, more often while they grow fast | |
 
-`enforcement` in `swarmlet profile-hardware` shows which of these a device has. With `landlock-partial` (Linux 5.13 to 6.1) a workload cannot write to files elsewhere, but can empty them.
+`enforcement` in `swarmlet profile-hardware` shows which of these a node has. With `landlock-partial` (Linux 5.13 to 6.1) a workload cannot write to files elsewhere, but can empty them.
 Before Linux 5.19, such as on Ubuntu 22.04, a program cannot move a file from one directory to another, not even among its own: it gets `EXDEV`, and `mv` copies.
 The agent's own ports do not answer workloads. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
-workloads from the addresses at which clouds give credentials to their machines (`ip rule` shows it).
+workloads from cloud metadata services (`ip rule` shows it).
 Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use a bridge without that rule, and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
 """
 
 _CLASSES = """\
 ## Node classes
 
-The kind of a device decides its class, or its size if the kind does not say enough. The first row that fits counts.
-`swarmlet profile-hardware` shows the class and the reason. A graphics processor adds `gpu_compute`.
+The kind of a device decides its class, or its size if the kind does not say enough. The first row that matches applies.
+`swarmlet profile-hardware` shows the class and the reason. A GPU adds `gpu_compute`.
 In a container the container's limits count as the size, except for boards of a known family.
 """
 
@@ -248,26 +247,26 @@ _PROFILE = """\
 
 | field | meaning |
 |---|---|
-| `node_id` | the node's name: `SWARM_NODE_NAME`, else the host's name, else `swarmlet-KIND-MARK` when that says nothing |
-| `hardware.cpu_model` | the model; of ARM processors the core's name, two of them where there are two kinds |
+| `node_id` | the node's name: `SWARM_NODE_NAME`, else the host's name, else `swarmlet-KIND-MARK` when the host's name is generic |
+| `hardware.cpu_model` | the model; of ARM CPUs the core's name, two of them where there are two kinds |
 | `hardware.cpu_cores` | cores that workloads may use: online, allowed to this process, within its cgroup's quota |
 | `hardware.memory_gb` | memory the kernel has, or the least cgroup limit above this process, rounded down |
 | `hardware.storage_gb` | size of the file system that holds the data directory |
 | `hardware.architecture` | `x86_64`, `arm64`, `armv7`, `armv6`, `x86`, or the kernel's own name; of the program, not the kernel, where they differ |
 | `hardware.device_type` | `raspberry_pi_4`, `jetson_orin_nano`, `laptop`, `desktop`, `server`, `embedded_pc`, `virtual_machine`, the model of another board, `board` when its container hides the model, or `container` when its container hides the hardware or it is a part of a server |
-| `hardware.device_type_reason` | the sign that decided, where the model does not say it: a battery counts for more than what firmware calls a device |
-| `capabilities.gpu_count` | graphics processors and other accelerators that work can use: cards whose driver runs, and a Jetson's; not a processor's own graphics. `gpus` also lists the other cards, with what they lack |
+| `hardware.device_type_reason` | the evidence for the type, if the model is not enough: a battery counts for more than what firmware calls a device |
+| `capabilities.gpu_count` | GPUs and other accelerators that workloads can use: cards whose driver runs, and a Jetson's; not integrated graphics. `gpus` also lists the other cards, with what they lack |
 | `capabilities.network_bandwidth_mbps` | link speed of the interface of the default route; `null` on wireless and virtual ones |
 | `capabilities.battery_powered` | whether it has a battery of its own |
-| `capabilities.thermal_constraints` | where it slows down and how warm it is; of a Raspberry Pi the firmware's 85 degrees |
+| `capabilities.thermal_constraints` | the throttling threshold and the current temperature; for a Raspberry Pi the firmware's 85 degrees |
 | `classification` | the class, what it suits, and the reason |
 | `fingerprint` | SHA-256 over the board's serial numbers, else its makers' Ethernet addresses, else the machine id; tells devices apart, proves nothing |
 | `marks` | hashes of other things that are this device's own (network cards, disks, machine id): makers write one serial number on many boards |
-| `gpus` | the model and memory of each graphics processor, and what it lacks where work cannot use it; only on devices that have some |
+| `gpus` | the model and memory of each GPU, and what it lacks if workloads cannot use it; only on devices that have some |
 | `container_engine` | what answers on the engine's socket |
 | `old_engine` | true for a member whose engine is too old to be used; only the cluster shows it |
 | `container_architecture` | the architecture of the engine and so of its containers; only where that is not the agent's |
-| `devices` | what the owner lends to workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
+| `devices` | the devices that the owner shares with workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
 | `enforcement` | what this kernel really enforces on workloads, or `unenforced` |
 """
 
@@ -357,7 +356,7 @@ def ailments_table() -> str:
     """Return the table of ailments and their meanings."""
     lines = [_AILMENTS, "| word | meaning | what helps | what the cluster does |", "|---|---|---|---|"]
     for word, meaning in MEANINGS.items():
-        cells = (f"`{word}`", meaning.words, meaning.help, meaning.rule or "others get new work first")
+        cells = (f"`{word}`", meaning.words, meaning.help, meaning.rule or "others get new workloads first")
         lines.append("| " + " | ".join(cells) + " |")
     return "\n".join((*lines, ""))
 

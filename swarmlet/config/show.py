@@ -58,7 +58,8 @@ def epilog(keys: Sequence[Setting], prefix: str, default_file: str) -> str:
         lines.append(f"  {prefix + key.field.upper():<26} {key.meaning}")
         lines.append(f"  {'':<26} {key.parser.accepts} [default: {default_text(key)}]")
     lines.append(
-        f"a file has the same names in small letters and without {prefix}: {default_file}, or --config PATH"
+        f"a file has the same names in lowercase letters and without {prefix}: {default_file}, or --config"
+        " PATH"
     )
     return "\n".join(lines)
 

@@ -275,7 +275,7 @@ class PortProxy:
         homes = self._cluster.replicas(workload.workload_id).homes
         for key, what in ways.items():
             if not self.acceptor.shares.has_room(key, self.acceptor.limit):
-                yield f"further {what} are refused: they have their share of the coordinator"
+                yield f"further {what} are refused: they have reached their limit on the coordinator"
             elif homes and not any(self.connections.has_room(node_uid, key) for node_uid in homes):
                 yield f"further {what} are refused: they have their share of its nodes"
 

@@ -123,7 +123,7 @@ class SwarmCluster(Cluster):
         try:
             for_memory = math.ceil(parse_bytes(memory or 0) / self._settings.memory)
         except (ValueError, AttributeError):
-            raise usage_error(f"memory={memory!r} is no size", 'write it as memory="8g"') from None
+            raise usage_error(f"memory={memory!r} is not a size", 'write it as memory="8g"') from None
         return self.sync(self._scale, max(n, for_memory, math.ceil((cores or 0) / self._settings.threads)))
 
     def adapt(self, *args: Any, minimum: int = 0, maximum: float | None = None, **options: Any) -> Any:

@@ -75,7 +75,7 @@ def settings(facts: Facts) -> Iterator[Finding]:
     elif warnings:
         yield _finding("settings", WARNING, "; ".join(warnings), "swarmlet config show --origin")
     else:
-        yield _finding("settings", OK, "all are right")
+        yield _finding("settings", OK, "all settings are valid")
 
 
 def data_directory(facts: Facts) -> Iterator[Finding]:
@@ -86,19 +86,21 @@ def data_directory(facts: Facts) -> Iterator[Finding]:
     elif disk.fleeting:
         yield _finding("data directory", WARNING, disk.fleeting.why, disk.fleeting.fix)
     else:
-        state = "is kept" if disk.exists else "is made when joining"
+        state = "is kept" if disk.exists else "will be created when the device joins"
         yield _finding("data directory", OK, f"{disk.path} {state}")
 
 
 def starts(facts: Facts) -> Iterator[Finding]:
     """Report faults of this device that keep work from starting."""
     if facts.disk.noexec:
-        why = f"{facts.disk.path} is mounted noexec: programs that work brings cannot run"
+        why = f"{facts.disk.path} is mounted noexec: uploaded programs cannot run"
         yield _finding("programs", WARNING, why, MEANINGS[Ailment.NOEXEC].help)
     if lack := facts.device.lack:
         yield _finding("work", FAILED, *lack)
     elif fault := facts.device.start_fault:
-        fix = "remove that cause; the node gets work again when work has started, or after 10 minutes"
+        fix = (
+            "fix that cause; the node gets new workloads again after a successful start, or after 10 minutes"
+        )
         yield _finding("work", WARNING, f"it did not start: {fault}", fix)
     if facts.device.nameless:
         why = "the users of processes have no names, which ssh and git need"
@@ -111,7 +113,7 @@ def free_space(facts: Facts) -> Iterator[Finding]:
     if free is None or total is None:
         return
     text = f"{free / 1e9:.1f} of {total / 1e9:.1f} GB free at {facts.disk.path}"
-    fix = f"free some: du -xh --max-depth=2 {facts.disk.path} | sort -h | tail; docker image prune"
+    fix = f"free some space: du -xh --max-depth=2 {facts.disk.path} | sort -h | tail; docker image prune"
     ailments = judge(Sample(disk_free=free, disk_total=total)).ailments
     if not ailments:
         yield _finding("free space", OK, text)
@@ -138,7 +140,7 @@ def ports(facts: Facts) -> Iterator[Finding]:
 def _port(port: Port) -> Finding:
     name = f"port {port.number}"
     if port.ours:
-        return _finding(name, OK, "held by this device's agent")
+        return _finding(name, OK, "in use by this node's agent")
     if port.holder is None:
         return _finding(name, OK, "free")
     in_use = f"taken{port.holder}"
@@ -146,7 +148,7 @@ def _port(port: Port) -> Finding:
         return _finding(
             name, FAILED, in_use, f"set {port.setting} to a free port, or stop the program that uses it"
         )
-    moved = f"{in_use}; the agent will take another one and say which"
+    moved = f"{in_use}; the agent will pick another port and log it"
     return _finding(name, WARNING, moved, f"set {port.setting} to a port of your choice")
 
 
@@ -154,7 +156,7 @@ def firewall(facts: Facts) -> Iterator[Finding]:
     """Check that visitors reach the published ports: unlike Docker's, they obey the machine's firewall."""
     published, blocked, program = facts.firewall
     if blocked:
-        found = f"no rule lets visitors reach the published TCP ports {few([*map(str, blocked)], 8)}"
+        found = f"no firewall rule lets visitors reach the published TCP ports {few([*map(str, blocked)], 8)}"
         fix = _OPEN_PORT.get(program, "add a rule that accepts TCP port {port} to the input chain").format(
             port=blocked[0]
         )
@@ -211,7 +213,7 @@ def _skew(seconds: float) -> Finding:
     text = f"{abs(seconds):.1f} s {'ahead of' if seconds > 0 else 'behind'} the coordinator"
     if abs(seconds) < SKEW_S:
         return _finding("clock", OK, text)
-    return _finding("clock", WARNING, f"{text}; joining works all the same", _SET_CLOCK)
+    return _finding("clock", WARNING, f"{text}; joining works anyway", _SET_CLOCK)
 
 
 _SET_CLOCK = "set the clock, for example by  systemctl enable --now systemd-timesyncd"
@@ -222,7 +224,7 @@ def clock(facts: Facts) -> Iterator[Finding]:
     if any(view.skew_s is not None for view in facts.network.reached):
         return  # the time was compared with the coordinator's
     if facts.user.wall_ms < LONG_AGO_MS:
-        text = "it was never set; joining works all the same, log lines show wrong times"
+        text = "the clock was never set; joining works anyway, but logs show wrong times"
         yield _finding("clock", WARNING, text, _SET_CLOCK)
 
 
@@ -252,10 +254,10 @@ def gossip(facts: Facts) -> Iterator[Finding]:
     if trouble is None:
         return
     if trouble:
-        fix = "let UDP through at SWARM_DISCOVERY_PORT, or leave it: the node works without"
-        yield _finding("gossip", WARNING, f"members do not reach this node by UDP: {trouble}", fix)
+        fix = "allow UDP on SWARM_DISCOVERY_PORT, or ignore this: the node works without UDP"
+        yield _finding("gossip", WARNING, f"other nodes cannot reach this node by UDP: {trouble}", fix)
     else:
-        yield _finding("gossip", OK, "members reach this node by UDP")
+        yield _finding("gossip", OK, "other nodes can reach this node by UDP")
 
 
 def engine(facts: Facts) -> Iterator[Finding]:
@@ -372,9 +374,11 @@ def devices(facts: Facts) -> Iterator[Finding]:
         options = " ".join(f"--device {path}" for path in paths[:_DEVICES_SHOWN])
         lends = "" if device.lent else f" -e SWARM_DEVICES={','.join(_named(paths)) or 'i2c'}"
         text = "its container has all of /dev; with --privileged it can also use every disk of the machine"
-        fix = f"start it without these, and with  {options or '--device /dev/i2c-1'}{lends}"
+        fix = (
+            f"start the container without those options, and with  {options or '--device /dev/i2c-1'}{lends}"
+        )
         if device.lent and not any(result.files for _, result in device.lent):
-            fix = "start it without these, and give it each device as said above"
+            fix = "start the container without those options, and give it each device as said above"
         yield _finding("device access", WARNING, text, fix)
 
 
@@ -395,7 +399,7 @@ def folders(facts: Facts) -> Iterator[Finding]:
 def secrets(facts: Facts) -> Iterator[Finding]:
     """Check that the engine finds the secrets that this agent opens for containers."""
     if facts.device.own_memory and facts.engine.version is not None:
-        text = "the engine does not see this container's memory: container workloads get no secrets"
+        text = "the engine cannot access this container's /dev/shm: container workloads get no secrets"
         fix = "start the agent with  -v /dev/shm:/dev/shm, or leave it if they need none"
         yield _finding("secrets", WARNING, text, fix)
 
@@ -411,7 +415,7 @@ def power(facts: Facts) -> Iterator[Finding]:
         return
     if low:
         low_now = MEANINGS[Ailment.VOLTAGE]
-        yield _finding("power", WARNING, f"too little voltage now: {low_now.rule}", low_now.help)
+        yield _finding("power", WARNING, f"the supply voltage is too low: {low_now.rule}", low_now.help)
     else:
         yield _finding("power", OK, "enough voltage")
 
@@ -421,11 +425,11 @@ def temperature(facts: Facts) -> Iterator[Finding]:
     degrees, most = facts.device.degrees, facts.device.most_degrees
     if degrees is None:
         return
-    text = f"{degrees:.0f} C" + (f", slows down at {most:.0f} C" if most is not None else "")
+    text = f"{degrees:.0f} C" + (f", throttles at {most:.0f} C" if most is not None else "")
     if is_hot(degrees, most):
         rule = MEANINGS[Ailment.HOT].rule
         yield _finding(
-            "temperature", WARNING, f"{text}: {rule}", "give it a heat sink or a fan, or less work"
+            "temperature", WARNING, f"{text}: {rule}", "add a heat sink or a fan, or run fewer workloads"
         )
     else:
         yield _finding("temperature", OK, text)

@@ -71,7 +71,7 @@ def judge(signs: Signs) -> DeviceKind:
 def _virtual(signs: Signs) -> DeviceKind | None:
     if is_virtual(signs):
         return DeviceKind("virtual_machine", "its firmware says so")
-    return DeviceKind("virtual_machine", "its processor says so") if signs.hypervisor else None
+    return DeviceKind("virtual_machine", "its CPU says so") if signs.hypervisor else None
 
 
 def _board(signs: Signs) -> DeviceKind | None:
@@ -127,14 +127,14 @@ def _chassis(signs: Signs) -> DeviceKind | None:
     if kind == "laptop" and signs.battery is False and not (signs.mains or signs.lid):
         return DeviceKind("desktop", "it has neither battery nor lid, though its firmware says laptop")
     if kind == "server" and signs.packages == 1 and _SMALL_CPU.search(signs.cpu or ""):
-        return DeviceKind("desktop", "no server has its processor, though its firmware says server")
+        return DeviceKind("desktop", "no server has its CPU, though its firmware says server")
     if signs.dmi and signs.chassis in _UNCHOSEN and _SERVER_CPU.search(signs.cpu or ""):
-        return DeviceKind("server", "its processor is made for that")
+        return DeviceKind("server", "its CPU is made for that")
     return None if kind is None else DeviceKind(kind, "its firmware says so")
 
 
 def _sockets(signs: Signs) -> DeviceKind | None:
-    return DeviceKind("server", "it has more than one processor package") if signs.packages > 1 else None
+    return DeviceKind("server", "it has more than one CPU package") if signs.packages > 1 else None
 
 
 def _in_container(signs: Signs) -> DeviceKind | None:
@@ -142,7 +142,7 @@ def _in_container(signs: Signs) -> DeviceKind | None:
     if not signs.container:
         return None
     if re.search(r"cortex-a", signs.cpu or "", re.IGNORECASE) and not signs.dmi:
-        return DeviceKind("board", "boards have its processor, and its container hides the rest")
+        return DeviceKind("board", "boards have its CPU, and its container hides the rest")
     return DeviceKind("container", "its container hides the hardware")
 
 

@@ -60,7 +60,7 @@ _MAY_HAVE_TAKEN_IT = frozenset({"timed-out", "reset", "closed"})
 #: The advice after a request was sent; the key is whether the next run has the same token.
 _SENT = {
     True: "the token may have been used, and the same command within 10 minutes asks with the same key",
-    False: "this device may be listed already, and the same command asks to be approved anew",
+    False: "this device may be listed already, and the same command asks to be approved again",
 }
 
 

@@ -71,7 +71,7 @@ class Budget:
         """
         if size > MOST_TEXT:
             raise TooLargeError(
-                f"with its variables filled in, a text has more than {MOST_TEXT >> 20} MiB: put large data"
+                f"with its variables filled in, a string has more than {MOST_TEXT >> 20} MiB: put large data"
                 " into a file (docs/reference/limits.md)"
             )
         self.spend(size=size)

@@ -111,7 +111,7 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
             "mode: service",
         )
     if request.isolation is Isolation.STRICT:
-        detail = "isolation is strict, and nothing in the network of its application could reach it"
+        detail = "isolation is strict, and nothing in the network of its app could reach it"
         yield FieldFault("isolation", detail, "leave isolation or together out")
     if request.together.sidecar_of:
         yield from _sidecar(request, request.together)
@@ -269,7 +269,7 @@ def _scratch(request: SubmitRequest) -> Iterator[FieldFault]:
     if not request.container:
         return
     for path in sorted({*request.container.scratch_on_disk} - {*request.scratch}):
-        detail = f"scratch_on_disk has {path[:80]!r}, which is no scratch directory"
+        detail = f"scratch_on_disk has {path[:80]!r}, which is not a scratch directory"
         yield FieldFault("container.scratch_on_disk", detail, f"scratch: [{path[:80]}]")
     for target, source in request.container.scratch_from.items():
         others = (from_root(path) for path in request.scratch if path != target)
@@ -424,7 +424,7 @@ def _window(request: SubmitRequest) -> Iterator[FieldFault]:
     if tasks:
         yield FieldFault(
             "update.window",
-            "update.window (--update-window) is for what goes on, and this runs to its end",
+            "update.window (--update-window) is for what continues, and this runs to its end",
             "--mode service",
         )
 
@@ -441,7 +441,7 @@ def _mode(request: SubmitRequest) -> Iterator[FieldFault]:
         if getattr(request, name) and mode not in _TASKS:
             yield FieldFault(
                 name,
-                f"{name} is for tasks that end, and a {mode} goes on",
+                f"{name} is for tasks that end, and a {mode} continues",
                 f"leave {name} out, or mode: batch",
             )
     if mode not in {*_TASKS, Mode.SERVICE} and request.restart not in {None, RestartPolicy.ALWAYS}:
@@ -497,7 +497,7 @@ def _containers_only(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.kind is Kind.CONTAINER:
         if request.user is not None and is_root(request.user) and request.isolation is Isolation.STRICT:
             yield FieldFault(
-                "user", "user is root, and with isolation: strict no container begins as root", "user: 1000"
+                "user", "user is root, and with isolation: strict no container starts as root", "user: 1000"
             )
         if request.user and is_root(request.user) and request.container and request.container.never_root:
             yield FieldFault("user", "user is root, and container.never_root forbids that", "user: 1000")

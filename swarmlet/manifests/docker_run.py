@@ -102,7 +102,7 @@ def _arguments(commands: list[list[str]]) -> list[str]:
                     f"the options of  docker {kind} create  cannot be read: write a Compose file"
                 )
             case _ if runs and (command[0].startswith("-") or len(command) == 1):
-                raise ValueError("it goes on after a line that does not end in \\")
+                raise ValueError("it continues after a line that does not end in \\")
             case _:
                 raise ValueError(f"only docker run can be read, so leave out  {' '.join(command[:3])[:60]}")
     if len(runs) != 1:
@@ -130,7 +130,7 @@ def _service(words: deque[str]) -> _Service:
         raise ValueError("it names no image")
     image, *command = (_path("", word) for word in words)
     if not re.fullmatch(_IMAGE, image, re.ASCII):
-        raise ValueError(f"{image[:60]!r} stands where the image belongs, and is no name of an image")
+        raise ValueError(f"{image[:60]!r} stands where the image belongs, and is not the name of an image")
     return _with_networks({"image": image, **service, **({"command": command} if command else {})}, networks)
 
 

@@ -50,7 +50,7 @@ _TOKEN: Final = re.compile(
 _MOST_TOKENS: Final = 5 * MOST_VALUES
 _TOO_DEEP: Final = f"it is nested too deep: a file may have {MOST_DEPTH} levels"
 _STRAY: Final = "this line does not belong to what is above it: look at the spaces before it"
-NAME_NOT_TEXT: Final = "a name has to be a text"
+NAME_NOT_TEXT: Final = "a name has to be a string"
 SEVERAL_DOCUMENTS: Final = "there are several documents (---): deploy each from a file of its own"
 #: What the reader of YAML says, and what helps whoever wrote the file.
 _HINTS: Final = (
@@ -64,11 +64,11 @@ _HINTS: Final = (
     ("undefined alias", "an alias (*) of a name that no anchor (&) has above it"),
     (
         "alphabetic or numeric character",
-        'a reference (*) without a name; a schedule stands in quotation marks:  "*/5 * * * *"',
+        'a reference (*) without a name; a schedule must be in quotation marks:  "*/5 * * * *"',
     ),
     (
         "cannot start any token",
-        "a text that begins with a character of YAML's own: put quotation marks around it",
+        "a string that begins with a special YAML character: put quotation marks around it",
     ),
     ("depth", _TOO_DEEP),
 )
@@ -115,7 +115,7 @@ class Fault(NamedTuple):
         """Return the text for a refusal; it names a character that only looks like one of ASCII."""
         character = pasted_text.look_alike_in(self.word)
         is_new = character and character not in self.text
-        return f"{self.text}; it has {character}: type it anew" if is_new else self.text
+        return f"{self.text}; it has {character}: type it again" if is_new else self.text
 
     def place(self, name: str) -> str:
         """Return the file, line and path; the file is ``name`` unless the line has another."""
@@ -239,7 +239,7 @@ def _with_cause(text: str, error: FaultyError) -> FaultyError:
         return FaultyError(leftover[0], f"this is {leftover[1]}")
     line = error.fault.line
     character = pasted_text.look_alike_in("".join(text.split("\n")[line - 1 : line]))
-    return FaultyError(line, f"{error}; the line has {character}: type it anew") if character else error
+    return FaultyError(line, f"{error}; the line has {character}: type it again") if character else error
 
 
 def read_further(

@@ -56,7 +56,7 @@ def normal_name(text: str) -> str:
     if not re.match(DOMAIN, name):
         odd = re.search(r"[^a-z0-9.*-]", name)
         why = f", which cannot contain {odd[0]!r}" if odd else ""
-        raise WrongFormError(f"{text[:60]!r} is no domain{why}", "a name such as shop.example.com")
+        raise WrongFormError(f"{text[:60]!r} is not a domain{why}", "a name such as shop.example.com")
     return name
 
 
@@ -90,7 +90,9 @@ def normal_path(text: str, *, exact: bool = False) -> str:
     """
     path = "/" + (text if exact else text.rstrip("/")).removeprefix("/")
     if any(body.faults(Domain, {"name": "any", "path": path})):
-        raise WrongFormError(f"{path[:60]!r} is no plain path", "/admin, which includes all paths below it")
+        raise WrongFormError(
+            f"{path[:60]!r} is not a plain path", "/admin, which includes all paths below it"
+        )
     return path
 
 

@@ -71,7 +71,7 @@ def _from_first_file(
     """Return the bundle of a deploy file or a Compose project, whichever the first file is."""
     named = {"namespace": options.namespace, "together": options.together, "spread": options.spread}
     if option := next(filter(named.get, named), None):
-        raise usage_error(f"--{option} is for manifests of Kubernetes, and none is named", "leave it out")
+        raise usage_error(f"--{option} is for Kubernetes manifests, and none is named", "leave it out")
     path, budget = files.paths[0], Budget()
     name = files.shown(path)
     root, faults = read_first(files.contents[path], "" if path == "-" else path, budget)
@@ -83,7 +83,7 @@ def _from_first_file(
             f"{options.for_compose} is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
         )
     if len(files.paths) > 1:
-        detail = f"{path} is no Compose file, and no other file can lie over it"
+        detail = f"{path} is not a Compose file, and no other file can override it"
         raise usage_error(detail, f"stratoswarm deploy {path}")
     count_workloads(parts_of(parts_of(root).get("workloads")).values(), Budget(), ("files", "volumes"))
     bundle = _from_deploy_file(root, faults, files.folder, prune=options.prune)

@@ -25,7 +25,7 @@ def output_faults(request: SubmitRequest) -> Iterator[FieldFault]:
             yield FieldFault("outputs_keep_s", detail, "name the files in  outputs  (--outputs PATH)")
         return
     if request.mode not in {None, Mode.BATCH} or request.restart is RestartPolicy.ALWAYS:
-        detail = "outputs (--outputs) is for tasks that end, and this goes on"
+        detail = "outputs (--outputs) is for tasks that end, and this continues"
         yield FieldFault("outputs", detail, "mode: batch; other workloads keep their files in volumes")
     for number, path in enumerate(request.outputs):
         other = next((one for one in request.outputs[:number] if overlap(place_of(one), place_of(path))), "")
@@ -39,7 +39,10 @@ def output_faults(request: SubmitRequest) -> Iterator[FieldFault]:
 def _wrong_form(path: str, request: SubmitRequest) -> tuple[str, str] | None:
     """Return why a text is no path of an output, with advice."""
     if place_of(path) == "/" or ".." in path.split("/") or any(ord(letter) < 32 for letter in path):
-        return "which is no file or folder below the task's directory", "write model.pt, or out for a folder"
+        return (
+            "which is not a file or folder below the task's directory",
+            "write model.pt, or out for a folder",
+        )
     if "*" in path or "?" in path:
         return "and patterns are not expanded", "write the files into one folder, and name that"
     if path.startswith("~/") or (path.startswith("/") and not request.kind.needs_engine):

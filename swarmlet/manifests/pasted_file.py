@@ -23,7 +23,7 @@ from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
 
 _MOST_FAULTS: Final = 50
-_NO_NAME: Final = "the application needs a name: give it one, or write  name:  at the top"
+_NO_NAME: Final = "the app needs a name: give it one, or write  name:  at the top"
 #: The project of a Compose file that names none.
 _UNNAMED: Final = "unnamed-pasted-file"
 

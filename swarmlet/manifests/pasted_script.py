@@ -91,7 +91,7 @@ def _texts(piece: re.Match[str], text: str) -> list[str]:
                 f"a shell reads {piece[0]} as a redirection: replace the placeholder, or quote it"
             )
         case "sign":
-            raise ValueError(f"it goes on after {piece[0]}, and only one command can be read")
+            raise ValueError(f"it continues after {piece[0]}, and only one command can be read")
     return [_text(piece)]
 
 

@@ -70,7 +70,7 @@ _OTHER_FILES: Final = (
 _LEFTOVERS: Final = (
     (r"^<{7} ", "a conflict of Git: keep one side, without the lines of <<<<<<<, ======= and >>>>>>>"),
     (f"^{FENCE}", "a mark of Markdown: keep only the lines between the marks"),
-    (r"\A\s*(\S+@\S+ ?[$#%]|\$) \w", "a command of a terminal: remove the line"),
+    (r"\A\s*(\S+@\S+ ?[$#%]|\$) \w", "a shell command: remove the line"),
     (r"\A\s*>(?= |$)", "a quotation in a mail: remove the > before each line"),
     (r"(: |- )&(quot|#39|#x27);", "an escape of a web page, such as &quot;: download the raw file"),
 )

@@ -35,7 +35,7 @@ def sharing_faults(workloads: Iterable[WorkloadFields], app: str) -> Iterator[Sh
             owner = by_name.get(volume.of)
             detail = ""
             if not app:
-                detail = "only workloads of one application share volumes: write  app: NAME  at the top"
+                detail = "only workloads of one app share volumes: write  app: NAME  at the top"
             elif owner is None:
                 detail = f"no workload here has the name {volume.of}"
             elif _own(owner, volume.name) is None:

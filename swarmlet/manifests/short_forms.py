@@ -40,7 +40,9 @@ def published(text: str) -> Port:
     if with_address := re.match(_WITH_ADDRESS, text):
         address, text = with_address[1] or with_address[2], with_address[3]
         if not is_ip(address):
-            raise ValueError(f"{address[:45]!r} is no IP address of the coordinator: write 127.0.0.1:8080:80")
+            raise ValueError(
+                f"{address[:45]!r} is not an IP address of the coordinator: write 127.0.0.1:8080:80"
+            )
     match = re.match(_PORTS, text)
     if match is None or not (match[1] or match[2]):
         if "-" in text:

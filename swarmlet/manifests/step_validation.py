@@ -58,7 +58,7 @@ def _problems(step: Step, request: SubmitRequest) -> Iterator[tuple[str, str, st
         return
     if step.user and is_root(step.user) and (step.never_root or request.isolation is Isolation.STRICT):
         rule = "never_root" if step.never_root else "isolation: strict"
-        yield "user", f"runs as root, and with {rule} no container begins as root", "user: 1000"
+        yield "user", f"runs as root, and with {rule} no container starts as root", "user: 1000"
     paths = (*(volume.path for volume in request.volumes), *(folder.path for folder in request.folders or ()))
     sources = set(map(from_root, (*paths, *request.scratch)))
     for path, source in (step.mounts or {}).items():

@@ -40,7 +40,7 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
         raise invalid_request("; ".join(fault.detail for fault in faults), faults[0].hint)
     if (request.together or request.names) and not app:
         field = "together" if request.together else "names"
-        raise invalid_request(f"{field} is for an application, and this has none", "app: NAME at the top")
+        raise invalid_request(f"{field} is for an app, and this has none", "app: NAME at the top")
     spec = request.spec(request.name or _generated_name(request, workload_id), app)
     if spec.node_type is not None:  # by the name that nodes use
         spec = msgspec.structs.replace(spec, node_type=parse_class(spec.node_type))

@@ -180,7 +180,7 @@ class Gossiping:
         self._mesh.recall(self.removals.newest(grant.time_ms))
         if self.address is None:
             self.trouble = (
-                f"the cluster sees this node at {grant.host}, which is no address of this device (NAT?)"
+                f"the cluster sees this node at {grant.host}, which is not an address of this device (NAT?)"
             )
             _log.info("members cannot reach this node by UDP: %s", self.trouble)
             return

@@ -58,7 +58,7 @@ RULES: tuple[Rule, ...] = (
     Rule(DESKTOP_KINDS, 0, 0, EDGE, _LIGHT, "it is a desktop, but a small one"),
     Rule(
         BOARDS, 0, 0, EDGE, (*_LIGHT, "inference", "image_processing"),
-        "it is a board with a graphics processor made for inference", families=("jetson",),
+        "it is a board with a GPU made for inference", families=("jetson",),
     ),
     Rule(
         BOARDS, 0, 0, IOT, _TINY, "it is one of the smallest boards of its family",
@@ -82,7 +82,7 @@ RULES: tuple[Rule, ...] = (
     ),
     Rule(
         SIZED_KINDS, 0, 0.8, EDGE, ("lightweight_compute", "data_processing", "data_collection"),
-        "it is smaller than 4 cores and 7.5 GB",
+        "it has fewer than 4 cores or less than 7.5 GB of memory",
     ),
     Rule(SIZED_KINDS, 0, 0.01, IOT, ("data_collection",), "it has less than 0.8 GB of memory"),
 )  # fmt: skip

@@ -153,8 +153,8 @@ def _compare(constraint: Constraint, value: str | None) -> str | None:
     if matches == constraint.equal:
         return None
     if value is None:
-        return f"{constraint.text}: it has no {constraint.key}"
-    return f"{constraint.text}: its {constraint.key} is {value or 'empty'}"
+        return f"the constraint {constraint.text} is not met (the node has no {constraint.key})"
+    return f"the constraint {constraint.text} is not met (the node's {constraint.key} is {value or 'empty'})"
 
 
 def _matches(key: str, value: str, wanted: str) -> bool:

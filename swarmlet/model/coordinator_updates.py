@@ -28,7 +28,7 @@ class ProgramRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     releases: Annotated[
         tuple[Release, ...], Meta(min_length=1, max_length=8, extra={"takes": "1 to 8 files"})
     ]
-    attempt: Annotated[str, Meta(max_length=64, extra={"takes": "a text of at most 64 characters"})] = ""
+    attempt: Annotated[str, Meta(max_length=64, extra={"takes": "a string of at most 64 characters"})] = ""
     trial_s: Annotated[int, Meta(ge=2 * SETTLE_S, le=3600)] = TRIAL_S
 
 

@@ -15,7 +15,7 @@ API_PORT = 7947
 #: The trouble of a coordinator with a full disk, as it reports it, and the consequence for a leader.
 DISK_FULL = "its disk is full"
 NO_ROOM = "nothing new starts until a disk has room"
-_NAME = {"takes": "a name of small letters, digits and inner hyphens, at most 63 characters"}
+_NAME = {"takes": "a name of lowercase letters, digits and inner hyphens, at most 63 characters"}
 _ADDRESS = {"takes": "HOST:PORT, at most 261 characters"}
 Address = Annotated[str, Meta(min_length=3, max_length=261, extra=_ADDRESS)]
 
@@ -127,24 +127,22 @@ def _survival(group: CoordinatorList) -> str:
     votes = [member.answers for member in group.items if member.part not in {Part.FOLLOWS, Part.WAITS}]
     if not any(member.part is Part.LEADS and member.answers for member in coordinators):
         if 2 * sum(votes) > len(votes):
-            choice = (
-                "the others choose which one decides, if they reach each other; look again in a few seconds"
-            )
-            return f"nobody decides now: {down}{choice}"
+            choice = "the others elect a leader if they can reach each other; check again in a few seconds"
+            return f"the cluster has no leader: {down}{choice}"
         if moved := next((member for member in coordinators if member.new_api), None):
             return (
-                f"nobody decides now: {down}{moved.name} has {moved.new_api} now, and the others look for it"
-                f" at {moved.api}; work goes on. Coordinators that run on one network find each other by"
-                " broadcast within seconds; else give them their old addresses again, or go on with this"
-                " one:  stratoswarm cluster recover"
+                f"the cluster has no leader: {down}{moved.name} has {moved.new_api} now, and the others look"
+                f" for it at {moved.api}; workloads keep running. Coordinators that run on one network find"
+                " each other by broadcast within seconds; else give them their old addresses again, or"
+                " continue with this one:  stratoswarm cluster recover"
             )
         return (
-            f"nobody decides now: {down}nothing new is decided until more than half of those that vote"
-            " answer, and work goes on; start them, or if they are lost for good:"
+            f"the cluster has no leader: {down}no changes are possible until more than half of those that"
+            " vote answer, and workloads keep running; start them, or if they are lost permanently:"
             "  stratoswarm cluster recover"
         )
     if any(member.part is Part.LEADS and member.trouble == DISK_FULL for member in coordinators):
-        return f"{down}{NO_ROOM}, and work goes on; free some space"
+        return f"{down}{NO_ROOM}, and workloads keep running; free some space"
     return _bearable(group, down, len(coordinators))
 
 
@@ -153,18 +151,21 @@ def _bearable(group: CoordinatorList, down: str, coordinators: int) -> str:
     if group.bears:
         which = "another" if down else "any"
         failures = f"{which} one fails" if group.bears == 1 else f"{which} {group.bears} fail together"
-        return f"{down}the cluster goes on deciding when {failures}"
+        return f"{down}the cluster stays available when {failures}"
     if coordinators == 1:
-        return "if it fails, work goes on and nothing new is decided; next: stratoswarm cluster members add"
+        return (
+            "if it fails, workloads keep running and no changes are possible; next: stratoswarm cluster"
+            " members add"
+        )
     if len(group.items) == 2:
         return (
-            f"{down}with a third one the cluster goes on deciding when one fails; a node can be that: "
-            "stratoswarm cluster members add NODE --votes-only"
+            f"{down}with a third one the cluster stays available when one fails; a node can be that:"
+            " stratoswarm cluster members add NODE --votes-only"
         )
     names = ", ".join(member.name for member in group.items if member.part in {Part.FOLLOWS, Part.WAITS})
     if names and not down and not any(member.trouble for member in group.items):
         return f"one may fail as soon as three vote, usually within seconds; without a vote yet: {names}"
-    return f"{down}if another one fails, work goes on and nothing new is decided until it is back"
+    return f"{down}if another one fails, workloads keep running and no changes are possible until it is back"
 
 
 class EnterRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -222,7 +222,7 @@ def _closed(file: File, who: Who) -> Found:
         return Found((), f"{file.path} is for root alone", fix, closed=True)
     fix = f"start its container with  --group-add {file.gid}"
     if not who.contained:
-        fix = f"sudo usermod -aG $(stat -c %G {file.path}) $(id -un {who.uid}), then start the agent again"
+        fix = f"sudo usermod -aG $(stat -c %G {file.path}) $(id -un {who.uid}), then restart the agent"
     return Found((), f"user {who.uid} may not use {file.path}", fix, closed=True)
 
 

@@ -266,7 +266,7 @@ def _needs_mounts(spec: WorkloadSpec) -> bool:
 #: Every feature of the current agent.
 FEATURES: tuple[Feature, ...] = (
     Feature(PARTS, "snapshots in numbered parts", _none),
-    Feature(SHARES, "shares of what is lent", _none),
+    Feature(SHARES, "support for default resource shares", _none),
     Feature(STREAMS, "streams to what runs there", _none),
     Feature(LINES, "times of output", lambda spec: spec.logs is not None),
     Feature(USAGE, "words about what its workloads use", _none),
@@ -295,7 +295,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature("disk-scratch", "scratch directories that last, or begin with files", _keeps_scratch),
     Feature("node-name-env", "variables by choice for the name of the node", _names_node),
     Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
-    Feature(TOGETHER, "networks for applications", lambda spec: spec.together is not UNSET),
+    Feature(TOGETHER, "networks for apps", lambda spec: spec.together is not UNSET),
     Feature(ORDER, "order of stops and of later starts", _none),
     Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(
@@ -303,7 +303,7 @@ FEATURES: tuple[Feature, ...] = (
         "way to give containers more of the network",
         lambda spec: bool(network_rights(spec)),
     ),
-    Feature("root", "way to let containers begin as root", needs_root),
+    Feature("root", "way to let containers start as root", needs_root),
     Feature("files", "files from the cluster", lambda spec: bool(spec.files)),
     Feature(OPENS, "ports that containers may open (SWARM_HOST_PORTS)", lambda spec: bool(host_ports(spec))),
     Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),

@@ -76,7 +76,7 @@ def why_denied(folder: ListedFolder, label: str) -> tuple[str, str] | None:
     if kind in _UNLABELLED:
         return why, "mount it with the option  context=system_u:object_r:container_file_t:s0"
     if kind in _HOME_TYPES and folder.path.count("/") <= 1 + (kind == "user_home_dir_t"):
-        return why, "lend a folder inside it: another label for a whole home would end logins by ssh"
+        return why, "share a folder inside it: relabelling a whole home directory would break SSH logins"
     return why, f"sudo chcon -R -t container_file_t -l s0 {shlex.quote(folder.path)}"
 
 

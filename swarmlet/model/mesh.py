@@ -81,5 +81,5 @@ def peers_remark(state: NodeState, peers: MeshView | None) -> str:
     if state in _MISSED and peers.state == "alive":
         return "its peers reach it: it is alive and cut off from the coordinator"
     if state is NodeState.READY and peers.state == "unreachable":
-        return "its peers do not reach it by UDP, its connection is well"
+        return "other nodes cannot reach it by UDP, but its connection is healthy"
     return ""

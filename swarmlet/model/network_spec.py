@@ -111,7 +111,7 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         implied: Whether labels for another proxy ask for it; a name that is taken then only gets a warning.
     """
 
-    name: Annotated[str, limits(pattern=DOMAIN, takes="a domain in small letters, as shop.example.com")]
+    name: Annotated[str, limits(pattern=DOMAIN, takes="a domain in lowercase letters, as shop.example.com")]
     path: Annotated[
         str, limits(max_length=512, pattern=r"\A/[\w.~!$&'()+,;=:@/-]*\Z", takes="a path such as /admin")
     ] = "/"
@@ -149,7 +149,9 @@ class Proxy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     ] = ""
     behind: _Networks = ()
     private: Annotated[
-        tuple[Annotated[str, limits(pattern=DOMAIN, takes="a domain in small letters, as fritz.box")], ...],
+        tuple[
+            Annotated[str, limits(pattern=DOMAIN, takes="a domain in lowercase letters, as fritz.box")], ...
+        ],
         limits(max_length=MOST_DOMAINS),
     ] = ()
 

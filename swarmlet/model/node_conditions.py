@@ -55,29 +55,29 @@ class Meaning(NamedTuple):
     def rule(self) -> str:
         """The cluster's reaction to the ailment."""
         if self.healthy:
-            return "other nodes get new work first, and none moves here by itself"
+            return "other nodes get new workloads first, and none moves here by itself"
         if self.leaves_s is None:
-            return "it gets no new work" if self.idle else self.reaction
-        first = "it gets no new work"
+            return "it gets no new workloads" if self.idle else self.reaction
+        first = "it gets no new workloads"
         if not self.idle:
-            first = "others get new work first, a batch gives it fewer tasks"
+            first = "others get new workloads first, a batch gives it fewer tasks"
         return f"{first}, and every {self.leaves_s // 60} min a service moves elsewhere"
 
 
 MEANINGS = {
     Ailment.READ_ONLY: Meaning(
-        "its disk is read-only", "look into its system log, check the disk, and mount it writable", idle=True
+        "its disk is read-only", "check its system log, check the disk, and mount it writable", idle=True
     ),
-    Ailment.UNWRITABLE: Meaning("it cannot write its disk", "look into its system log", idle=True),
+    Ailment.UNWRITABLE: Meaning("it cannot write its disk", "check its system log", idle=True),
     Ailment.FULL: Meaning("its disk is full", "stop the workload that fills its disk", idle=True),
     Ailment.CANNOT_START: Meaning(
-        "work did not start there by a fault of its own",
+        "a problem on the node kept a workload from starting",
         "run  swarmlet doctor  on the node",
-        reaction="others get new work first, and what waits there moves to them",
+        reaction="others get new workloads first, and what waits there moves to them",
     ),
     Ailment.NOEXEC: Meaning(
         "its data directory is mounted noexec",
-        "mount it without noexec, or set SWARM_DATA_DIR; in a unit of systemd name it in ExecPaths=",
+        "mount it without noexec, or set SWARM_DATA_DIR; in a systemd unit name it in ExecPaths=",
         reaction="it gets no work that brings its own program",
     ),
     Ailment.BATTERY: Meaning("its battery is nearly empty", "plug it in", idle=True, leaves_s=60),
@@ -87,7 +87,7 @@ MEANINGS = {
         leaves_s=600,
     ),
     Ailment.HOT: Meaning(
-        "its processor is so hot that it slows down", "cool it, or give it less work", leaves_s=600
+        "its CPU is throttled because it is too hot", "cool it, or give it less work", leaves_s=600
     ),
     Ailment.NEARLY_FULL: Meaning("its disk is nearly full", "free some space there"),
     Ailment.NO_METADATA: Meaning(

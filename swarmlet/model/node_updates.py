@@ -15,7 +15,7 @@ from swarmlet.model.updates import SETTLE_S, TRIAL_S
 #: Nodes that download at the same time, unless the request names another number.
 DOWNLOADS: Final = 8
 
-_Text = Annotated[str, Meta(max_length=400, extra={"takes": "a text of at most 400 characters"})]
+_Text = Annotated[str, Meta(max_length=400, extra={"takes": "a string of at most 400 characters"})]
 _Texts = Annotated[tuple[_Text, ...], Meta(max_length=1000, extra={"takes": "at most 1000 texts"})]
 
 

@@ -63,7 +63,7 @@ class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):
 class DownloadRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/offsite/downloads``: bring back the last backup of ``app`` before a Unix second."""
 
-    app: Annotated[str, limits(pattern=r"\A[a-z0-9-]{1,63}\Z", takes="the name of an application")]
+    app: Annotated[str, limits(pattern=r"\A[a-z0-9-]{1,63}\Z", takes="the name of an app")]
     before: Annotated[int, limits(ge=0, le=1 << 37, flag="--before")] = 1 << 37
 
 

@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from swarmlet.model.responses import View
 
-_NAMED = {"takes": "a name of small letters, digits and inner . _ @ + -, at most 63 characters"}
+_NAMED = {"takes": "a name of lowercase letters, digits and inner . _ @ + -, at most 63 characters"}
 _HASH = {"takes": "base64 of the 32 bytes of a SHA-256"}
 _PART = {"flag": "--on", "takes": "a label as KEY=VALUE, or nothing for the whole cluster"}
 _LIFE = {"flag": "--expires", "takes": "60 to 315360000 seconds (1m to 3650d)"}

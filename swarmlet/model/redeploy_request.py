@@ -99,11 +99,11 @@ def differences_of_copy(request: DeployRequest) -> list[str]:
     )
     domains = sorted({domain.name for workload in request.workloads for domain in workload.domains or ()})
     sentences = {
-        "the copy does not pull new images by itself": request.every,
-        "the copy makes no backups by itself": any(
+        "the copy does not pull new images automatically": request.every,
+        "the copy makes no backups automatically": any(
             one.backup and one.backup.schedule for one in request.workloads
         ),
-        f"the copy can only read the lent folders of the original: {', '.join(folders)}": folders,
+        f"the copy can only read the shared folders of the original: {', '.join(folders)}": folders,
         f"the copy has no domains, so that visitors stay with the original: {few(domains, 5)}": domains,
         "the copy is not privileged, so that it cannot change its host": any(
             map(host_access, request.workloads)

@@ -57,7 +57,9 @@ Text = Annotated[
 ]
 Called = Annotated[
     str,
-    limits(pattern=CALLED, takes="a name of small letters, digits and inner . _ -, at most 63 characters"),
+    limits(
+        pattern=CALLED, takes="a name of lowercase letters, digits and inner . _ -, at most 63 characters"
+    ),
 ]
 PathFromRoot = Annotated[
     str, limits(max_length=1024, pattern=r"\A/", takes="a path that begins with /, at most 1024 characters")

@@ -104,14 +104,14 @@ def _day(part: str, name: str) -> int:
         day for day, full_name in enumerate(_DAYS) if len(name) > 2 and full_name.startswith(name.lower())
     ]
     if not matching:
-        raise _invalid(part, f"{name[:20]!r} is no day: Mon, Tue, Wed, Thu, Fri, Sat or Sun")
+        raise _invalid(part, f"{name[:20]!r} is not a day: Mon, Tue, Wed, Thu, Fri, Sat or Sun")
     return matching[0]
 
 
 def _minute(part: str, text: str) -> int:
     hour, minute = map(int, text.split(":"))
     if minute > 59 or hour * 60 + minute > _DAY:
-        raise _invalid(part, f"{text} is no time from 00:00 to 24:00")
+        raise _invalid(part, f"{text} is not a time from 00:00 to 24:00")
     return hour * 60 + minute
 
 

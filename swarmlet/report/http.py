@@ -133,7 +133,7 @@ def _answer(request: Request, routes: Mapping[str, Route] | None) -> Response:
     except Exception:  # noqa: BLE001 - it is logged with its traceback
         # An error in one route must not end the agent, which runs workloads.
         _log.exception("the local API failed", extra={"target": request.target[:200]})
-        return failure(500, "the agent has a fault; the log shows more")
+        return failure(500, "the agent hit an internal error; the log shows more")
 
 
 async def _read(connection: socket.socket, wire: h11.Connection) -> Request | None:

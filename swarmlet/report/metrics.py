@@ -59,7 +59,7 @@ GAUGES: tuple[tuple[str, str, str], ...] = (
     (
         "swarmlet_cpu_usage_percent",
         "cpu_percent",
-        "Processor use of the device, all cores together, 0 to 100.",
+        "CPU use of the device, all cores together, 0 to 100.",
     ),
     ("swarmlet_memory_usage_bytes", "memory_used", "Memory in use on the device, or of its cgroup limit."),
     ("swarmlet_workloads_active", "workloads_active", "Replicas preparing, running or stopping."),
@@ -80,10 +80,14 @@ GAUGES: tuple[tuple[str, str, str], ...] = (
         "clock_skew_s",
         "This device's clock minus the coordinator's; nothing here depends on it.",
     ),
-    ("swarmlet_temperature_celsius", "temperature_c", "The warmest processor sensor."),
+    ("swarmlet_temperature_celsius", "temperature_c", "The warmest CPU sensor."),
     ("swarmlet_disk_free_bytes", "disk_free", "Free space in the file system of the data directory."),
     ("swarmlet_agent_resident_memory_bytes", "resident_memory", "Resident memory of the agent itself."),
-    ("swarmlet_health", "health", "0 all is well, 1 something needs a look, 2 the node should not get work."),
+    (
+        "swarmlet_health",
+        "health",
+        "0 healthy, 1 something needs attention, 2 the node should not get work.",
+    ),
 )
 
 

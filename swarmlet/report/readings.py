@@ -76,14 +76,14 @@ def judge(sample: Sample, before: Collection[Ailment] = ()) -> Verdict:
 
 def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     if sample.disk_read_only:
-        why = "the disk is read-only: running work goes on, but the node gets no new work"
+        why = "the disk is read-only: running workloads keep running, but the node gets no new workloads"
         return _Finding(Ailment.READ_ONLY, why, "look into the system's log, and mount it writable")
     if sample.disk_free is None or not sample.disk_total:
         return None
     free_mb = sample.disk_free // 1_000_000
     full = min(DISK_FULL_BYTES, int(sample.disk_total * FULL_SHARE))
     if sample.disk_free < full * (2 if Ailment.FULL in before else 1):
-        why = f"the disk is full: {free_mb} MB are free, so the node gets no new work"
+        why = f"the disk is full: {free_mb} MB are free, so the node gets no new workloads"
         return _Finding(Ailment.FULL, why, "stop the workload that fills it, or free space")
     if sample.disk_free < min(DISK_BYTES, int(sample.disk_total * DISK_SHARE)):
         return _Finding(
@@ -95,7 +95,7 @@ def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
 def _noexec(sample: Sample) -> _Finding | None:
     if not sample.disk_noexec:
         return None
-    why = "the data directory is mounted noexec: programs that work brings cannot run"
+    why = "the data directory is mounted noexec: uploaded programs cannot run"
     return _Finding(Ailment.NOEXEC, why, MEANINGS[Ailment.NOEXEC].help)
 
 
@@ -104,7 +104,8 @@ def _battery(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     if sample.battery_left is None or sample.battery_left >= least:
         return None
     why = (
-        f"the battery is nearly empty ({sample.battery_left:.0f} %): what runs goes on, new work is not taken"
+        f"the battery is nearly empty ({sample.battery_left:.0f} %): what runs continues, new workloads is"
+        " not taken"
     )
     return _Finding(Ailment.BATTERY, why, "plug the device in")
 
@@ -121,7 +122,7 @@ def _heat(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     degrees, throttles_at = sample.temperature_c, sample.throttles_at_c
     if not is_hot(degrees, throttles_at, was_hot=Ailment.HOT in before):
         return None
-    why = f"the processor is hot: {degrees:.0f} C, and it slows down at {throttles_at:.0f} C"
+    why = f"the CPU is hot: {degrees:.0f} C, and it slows down at {throttles_at:.0f} C"
     return _Finding(Ailment.HOT, why, "cool the device, or give it less work")
 
 

@@ -32,7 +32,7 @@ def missing_disk(
     if not ways:
         return None
     trouble = f"the disk that holds {folder.path} is not mounted at {known if was_there else listed}"
-    return FoundFolder(trouble, f"mount it; if it is gone for good, {' and '.join(ways)}", is_away=True)
+    return FoundFolder(trouble, f"mount it; if it is gone permanently, {' and '.join(ways)}", is_away=True)
 
 
 def remember_disk(folder: ListedFolder, path: str, mounts: Sequence[Mount], data_dir: str) -> None:

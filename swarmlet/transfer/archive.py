@@ -229,7 +229,7 @@ def read_manifest(file: int, path: str) -> tuple[Manifest, int]:
                 raise error(Code.VOLUME_BACKUP_TOO_NEW, path=path, found=str(found), known=str(FORMAT))
             return msgspec.json.decode(data, type=Manifest), first.end
     raise error(
-        Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is no backup of volumes, or it was packed once more"
+        Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is not a backup of volumes, or it was compressed"
     )
 
 

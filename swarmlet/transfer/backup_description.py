@@ -44,7 +44,9 @@ def read_description(summary: Summary) -> Description:
     if [tree.name for tree in volumes] == [CLUSTER_TREE]:
         raise usage_error(f"{path} is the backup of a whole cluster", f"stratoswarm cluster restore {path}")
     if odd := next((tree.name for tree in volumes if tree.name.count("/") != _TREE_DEPTH), None):
-        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=f"{odd[:200]!r} is no name of a volume")
+        raise error(
+            Code.VOLUME_BACKUP_DAMAGED, path=path, detail=f"{odd[:200]!r} is not the name of a volume"
+        )
 
     def read(name: str, kind: type[_Value], default: bytes = b"") -> _Value:
         try:

@@ -48,7 +48,7 @@ def opened_backup(folder: str, name: str) -> Iterator[tuple[str, IO[bytes]]]:
         file = os.fdopen(os.open(f"{folder}/{found}", os.O_RDONLY | portable.PLAIN_FILE), "rb")
     with file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-            raise error(Code.TRANSFER_FAILED, detail=f"{folder}/{found} is no file")
+            raise error(Code.TRANSFER_FAILED, detail=f"{folder}/{found} is not a file")
         yield found, file
 
 

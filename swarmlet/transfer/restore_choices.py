@@ -16,7 +16,7 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.archive import Manifest
 from swarmlet.transfer.backup_description import Description
 
-_OVER_DATA: Final = "--replace  puts the backup in its place;  --as NAME  restores it beside that"
+_OVER_DATA: Final = "--replace  overwrites it with the backup;  --as NAME  restores a copy under another name"
 
 
 class Choice(NamedTuple):
@@ -43,7 +43,7 @@ def check_options(options: RestoreOptions) -> None:
     """
     if options.name is not None and not is_node_name(options.name):
         hint = f"--as {to_node_name(options.name) or 'shop-copy'}"
-        raise usage_error("--as takes a name of small letters, digits and hyphens", hint)
+        raise usage_error("--as takes a name of lowercase letters, digits and hyphens", hint)
 
 
 def choose(manifest: Manifest, described: Description, options: RestoreOptions) -> Choice:
@@ -110,7 +110,7 @@ def advice(file: str, options: RestoreOptions, trees: Collection[str], fields: M
     words = [word for flag, value in given.items() if value for word in (flag, value)]
     command = shlex.join(["stratoswarm", "volume", "restore", file, *words])
     if away := fields.get("away"):
-        return f"{away}; if its data is gone for good:  {command} --replace"
+        return f"{away}; if its data is gone permanently:  {command} --replace"
     missing = fields.get("missing", "").split()
     if not missing:
         return _OVER_DATA

@@ -58,7 +58,7 @@ class Member(NamedTuple):
 def _device(major: int, minor: int) -> int:
     """Return the number of a device as Linux makes it (makedev(3)); ``ValueError`` if it has none."""
     if not (0 <= major < 2**32 and 0 <= minor < 2**32):
-        raise ValueError("it is no device")
+        raise ValueError("it is not a device")
     return major >> 12 << 44 | minor >> 8 << 20 | (major & 0xFFF) << 8 | minor & 0xFF
 
 

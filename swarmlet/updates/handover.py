@@ -98,7 +98,7 @@ def _try(store: ProgramStore, keys: Collection[str], current: State, trial: Tria
     from swarmlet.updates.trial import Failure  # noqa: PLC0415 - once for each update
 
     if trial.begun:
-        failure = Failure("its trial was cut off, as by a power cut")
+        failure = Failure("its probation was interrupted, for example by a power cut")
     else:
         try:
             failure = Failure(*_run(store, keys, current, trial, data))
@@ -108,7 +108,9 @@ def _try(store: ProgramStore, keys: Collection[str], current: State, trial: Tria
             failure = Failure(f"it could not be tried: {(fault.strerror or str(fault)).lower()}")
     is_interrupted = trial.begun or failure.exit_code is not None
     if lasting := data.go_back(trial.version):
-        _log.error("version %s failed its trial: %s; it stays, as %s", trial.version, failure.reason, lasting)
+        _log.error(
+            "version %s failed its probation: %s; it stays, as %s", trial.version, failure.reason, lasting
+        )
         reason = f"{failure.reason}, and {lasting}"
         current = state.failed(state.passed(current, trial), trial, reason, interrupted=is_interrupted)
     else:
@@ -139,7 +141,7 @@ def _run(
     path = store.verified(trial.version, keys).path
     data.keep(trial.version)
     store.save(replace(current, trial=replace(trial, begun=True)))
-    _log.info("a new version is on trial", extra={"version": trial.version, "limit_s": trial.limit_s})
+    _log.info("a new version is on probation", extra={"version": trial.version, "limit_s": trial.limit_s})
     child = Child(path, store.program, _arguments())
     try:
         if failure := child.judge(trial.limit_s):

@@ -69,14 +69,14 @@ class Child:
 
     def judge(self, limit_s: float) -> Failure | None:
         """Wait for the end of the trial; return nothing if the version is good, else end it and say why."""
-        self._notifier.ready("a new version is on trial")
+        self._notifier.ready("a new version is on probation")
         until, has_connected = time.monotonic() + limit_s, False
         while time.monotonic() < until:
             if self._pause() and not has_connected:
                 until, has_connected = time.monotonic() + SETTLE_S, True
             if self._is_asked_to_end:
                 code = self.end()
-                return Failure("it was told to end during its trial", code if code >= 0 else 128 - code)
+                return Failure("it was stopped during its probation", code if code >= 0 else 128 - code)
             if self._code is not None:
                 when = "right after it had connected" if has_connected else "before it had connected"
                 return Failure(f"{ending_of(self._code)} {when}")

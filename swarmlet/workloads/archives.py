@@ -110,9 +110,9 @@ def _faults_as_refusals(file: File) -> Iterator[None]:
     except _RefusedError as failure:
         raise refused(file, str(failure)) from None
     except (tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as failure:
-        raise refused(file, f"it is no tar archive, or damaged ({failure})") from None
+        raise refused(file, f"it is not a tar archive, or damaged ({failure})") from None
     except (ValueError, OverflowError, RecursionError):
-        raise refused(file, "it is no tar archive, or damaged") from None
+        raise refused(file, "it is not a tar archive, or damaged") from None
 
 
 def refused(file: File, detail: str) -> SwarmletError:

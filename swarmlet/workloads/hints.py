@@ -134,7 +134,7 @@ def what_lacks(output: bytes, system: str = "this node") -> Hint:
 
 
 def _of_windows(file: str) -> str:
-    return f"the lines of {_show(file)} end as on Windows; dos2unix mends that"
+    return f"{_show(file)} has Windows line endings; dos2unix fixes that"
 
 
 def why_variable_closed(
@@ -148,7 +148,7 @@ def why_variable_closed(
     """Return which variable names a closed path, as :func:`why_closed`. Its value may be a secret."""
     for name, value in env.items():
         if why_closed(("", value), readable, directory, own_user=own_user, places=places):
-            return f"workloads may not read what ${_show(name)} names; SWARM_READABLE_DIRS lends it"
+            return f"workloads may not read what ${_show(name)} names; SWARM_READABLE_DIRS shares it"
     return ""
 
 
@@ -162,7 +162,7 @@ def _held(place: str) -> str:
 
     A workload that may list a directory may also read all files in it.
     """
-    return f"{_show(place)} holds this agent's data: lend directories in it by SWARM_READABLE_DIRS"
+    return f"{_show(place)} holds this agent's data: share directories in it by SWARM_READABLE_DIRS"
 
 
 def _beside(program: str, readable: Collection[str], directory: str) -> str:
@@ -224,7 +224,7 @@ def _unfit(file: str, mode: int) -> str:
     if stat.S_ISDIR(mode):
         return f"{_show(file)} is a directory"
     if not mode & (stat.S_IXUSR | stat.S_IXGRP | stat.S_IXOTH):
-        return f"{_show(file)} is not executable; chmod +x mends that"
+        return f"{_show(file)} is not executable; chmod +x fixes that"
     return _unreadable(file, programs.first_line(file))
 
 
@@ -250,7 +250,9 @@ def _foreign(file: str, head: bytes) -> str:
     machine = os.uname().machine
     if processor not in _PROCESSORS or processor in _HERE.get(machine, (processor,)):
         return ""
-    return f"{_show(file)} was made for {_PROCESSORS[processor]} processors, and this one is {machine}"
+    return (
+        f"{_show(file)} was built for the {_PROCESSORS[processor]} architecture, but this node is {machine}"
+    )
 
 
 def _shut(path: str, needed: int) -> str:

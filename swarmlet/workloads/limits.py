@@ -88,7 +88,7 @@ def waits_for(requested: Resources, running: Iterable[Resources], limits: Limits
     cpu = _free_if_short(requested.cpu, [other.cpu for other in others], limits.cpu_cores)
     if cpu is not None:
         wanted = _wanted(None if requested.cpu is None else _cores(requested.cpu), "--cpu")
-        return f"waits for processor time: {wanted}, {cpu:g} of {_cores(limits.cpu_cores)} free ({CPU_KEY})"
+        return f"waits for CPU time: {wanted}, {cpu:g} of {_cores(limits.cpu_cores)} free ({CPU_KEY})"
     return None
 
 
@@ -142,8 +142,8 @@ def out_of_memory(
     while (total := sum(use.used for use in rest.values())) > lent:
         name = max(rest, key=blame)
         ending[name] = (
-            f"it used {rest.pop(name).used:.0f} MB of memory and all workloads {total:.0f} MB, but this node "
-            f"lends {lent:g} MB ({MEMORY_KEY}); with --memory it runs where there is room"
+            f"it used {rest.pop(name).used:.0f} MB of memory and all workloads {total:.0f} MB, but this node"
+            f" allows {lent:g} MB ({MEMORY_KEY}); with --memory it runs where there is room"
         )
     return ending
 

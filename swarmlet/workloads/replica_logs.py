@@ -194,7 +194,7 @@ def _restart_remark(replica: Replica, *, was_killed: bool) -> str:
         return f"the agent was started again{'' if _is_scheduled(replica) else ', and it with the agent'}"
     if _is_scheduled(replica) and replica.phase in IDLE:
         return KILLED
-    return f"{KILLED}, and it with the agent; the last it wrote may be missing"
+    return f"{KILLED}, and it with the agent; its last log lines may be missing"
 
 
 def _has_run(replica: Replica) -> bool:

@@ -47,7 +47,7 @@ def test_the_parser_says_what_may_follow(line: str, expected: list[str]) -> None
 
 
 def test_a_command_comes_with_its_help() -> None:
-    assert candidates(node.build(), ["lea"]) == {"leave": "leave the cluster for good"}
+    assert candidates(node.build(), ["lea"]) == {"leave": "leave the cluster permanently"}
 
 
 @pytest.mark.parametrize(

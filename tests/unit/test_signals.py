@@ -26,4 +26,4 @@ def test_a_signal_to_another_thread_wakes_a_loop_that_waits_for_nothing_else():
     words = [sys.executable, "-W", "error", "-c", PROGRAM]
     done = subprocess.run(words, capture_output=True, text=True, check=True, timeout=30)
     assert done.stdout.split() == ["15", "SIG_DFL", "-1"]
-    assert done.stderr == "SIGUSR1 means nothing to this program; it goes on\n"
+    assert done.stderr == "SIGUSR1 means nothing to this program; it continues\n"

@@ -157,5 +157,5 @@ class Updater:
         if os.geteuid() == 0:  # then workloads have users of their own, and run the new interpreter
             await asyncio.to_thread(let_through, self._config.data_dir)
         await self._on_disk(store_in(self._config.data_dir).ask_for, trial)
-        _log.info("the agent starts again for an update", extra={"version": trial.version})
+        _log.info("the agent restarts for an update", extra={"version": trial.version})
         self.restart.set()

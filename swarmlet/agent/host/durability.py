@@ -55,4 +55,4 @@ def refusal(path: str, fault: OSError) -> str:
     """Return why a directory cannot be created or written, with the fix if it lacks a volume."""
     words = why_refused(path, fault)
     loss = how_fleeting(path) if fault.errno == errno.EROFS else None
-    return f"{words}, and it is no volume: {loss.fix}" if loss and loss.unmounted else words
+    return f"{words}, and it is not a volume: {loss.fix}" if loss and loss.unmounted else words

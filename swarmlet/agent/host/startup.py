@@ -77,7 +77,7 @@ def _devices(listed: Sequence[Listed]) -> Iterator[str]:
     for name in names(listed):
         device = devices.find_files(listed, name)
         if device.closed:
-            yield f"SWARM_DEVICES lends {name}, but {device.trouble}.  fix: {device.fix}"
+            yield f"SWARM_DEVICES shares {name}, but {device.trouble}.  fix: {device.fix}"
 
 
 def _folders(config: Config) -> Iterator[str]:

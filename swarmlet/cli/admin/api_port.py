@@ -15,8 +15,10 @@ from swarmlet.model.people import ApiPortRequest
 def add_api(parser: Parser) -> None:
     """Add the options of ``cluster api``."""
     add_common(parser)
-    parser.add_argument("state", choices=("on", "off"), help="whether people on other machines may use it")
-    parser.add_argument("address", nargs="?", metavar="ADDRESS", help="where to listen (0.0.0.0:7947)")
+    parser.add_argument("state", choices=("on", "off"), help="whether remote users may use the cluster's API")
+    parser.add_argument(
+        "address", nargs="?", metavar="ADDRESS", help="the address to listen on (default: 0.0.0.0:7947)"
+    )
     parser.set_defaults(run=api_port)
 
 

@@ -29,12 +29,12 @@ def add_audit(parser: Parser) -> None:
         "-n",
         type=whole,
         metavar="N",
-        help=f"show the newest N lines ({_USUAL}; jsonl: all)",
+        help=f"show the newest N lines (default: {_USUAL}; jsonl: all)",
     )
     parser.add_argument(
         "--all",
         action="store_true",
-        help="also show what changes all the time: states, reports, why work waits",
+        help="also show routine entries: state changes, node reports and reasons for pending workloads",
     )
     add_output(parser, ("table", "json", "yaml", "jsonl"))
     parser.set_defaults(run=audit)

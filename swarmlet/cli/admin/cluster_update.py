@@ -56,7 +56,7 @@ def add_update(parser: Parser) -> None:
         "release",
         nargs="?",
         metavar="ARCHIVE|FOLDER",
-        help="a release's archive, or a folder with its programs (without it: the folder of this program)",
+        help="a release's archive, or a folder with its programs (default: the folder of this program)",
     )
     add("--no-nodes", action="store_true", help="update only the coordinators")
     add("--dry-run", action="store_true", help="check the release, say what would happen, and change nothing")
@@ -91,9 +91,7 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return Exit.DONE
     offered = api.agents.update(replace(nodes, dry_run=True)).version
     if is_higher(offered, version):
-        render.say(
-            f"the nodes stay as they are: the cluster hands out {offered}, by  stratoswarm nodes update"
-        )
+        render.say(f"the nodes were not updated; to give them {offered}, run  stratoswarm nodes update")
         return Exit.DONE
     _wait(lambda: _ready_nodes(api) >= present, _NODES_S)
     view = api.agents.update(nodes)
@@ -199,7 +197,7 @@ def _prepare(
     if missing := [processor for processor in PROCESSORS if processor not in agents]:
         render.warn(f"the release has no agent for {' and '.join(missing)}: such devices get none from it")
     processors = {status.updates.processor for status in now.programs.values()}
-    render.say(f"bringing {request.releases[0].version} to the coordinators")
+    render.say(f"uploading {request.releases[0].version} to the coordinators")
     for file in files:
         if file.release.program == "swarmlet" or file.release.processor in processors:
             with file.path.open("rb") as opened:
@@ -293,7 +291,7 @@ def _give_up_lead(api: Api, now: ProgramList, name: str, version: str, render: R
         has_stopped = True  # and no other one has taken its place
     if has_stopped:
         raise error(
-            Code.COORDINATOR_NEEDED, name=name, detail=f"{leader} did not go on deciding with {version}"
+            Code.COORDINATOR_NEEDED, name=name, detail=f"{leader} did not resume as the leader with {version}"
         )
 
 
@@ -305,7 +303,7 @@ def _is_kept(now: ProgramList, name: str, version: str, attempt: str) -> bool:
     if failed is not None and failed.attempt == attempt:
         if status.version == version:
             raise error(Code.COORDINATOR_CANNOT_GO_BACK, name=name, version=version, detail=failed.reason)
-        detail = f"it went back to {status.version}: {failed.reason}"
+        detail = f"it rolled back to {status.version}: {failed.reason}"
         raise error(Code.COORDINATOR_UPDATE_FAILED, name=name, version=version, detail=detail)
     behind = next((member.behind for member in now.group.items if member.name == name), None)
     return status.version == version and behind is not None and behind <= _NEAR

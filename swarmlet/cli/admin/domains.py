@@ -30,12 +30,16 @@ def add_on(parser: Parser) -> None:
     """Add the options of ``domains on``."""
     add_common(parser)
     parser.add_argument(
-        "node", nargs="?", help="the node to which the ports 80 and 443 of your router lead (that of  up )"
+        "node",
+        nargs="?",
+        help="the node to which your router forwards ports 80 and 443 (default: the node that  up  started)",
     )
-    parser.add_argument("--email", metavar="ADDRESS", help="the address that the authority gets")
+    parser.add_argument(
+        "--email", metavar="ADDRESS", help="the contact email address for the certificate authority"
+    )
     parser.add_argument("--authority", metavar="URL", help="an ACME directory, in place of Let's Encrypt")
     parser.add_argument(
-        "--authority-root", metavar="FILE", help="the certificate by which that server is trusted"
+        "--authority-root", metavar="FILE", help="the CA certificate for verifying the ACME server"
     )
     parser.add_argument(
         "--behind",
@@ -47,16 +51,19 @@ def add_on(parser: Parser) -> None:
         "--private",
         metavar="DOMAINS",
         type=_domains,
-        help="serve these domains and the names below them by plain HTTP, such as fritz.box (or none)",
+        help="serve these domains and their subdomains over plain HTTP, such as fritz.box (or none)",
     )
-    parser.add_argument("--image", help=f"the image of Caddy, 2.11.2 or newer ({IMAGE})")
+    parser.add_argument("--image", help=f"the image of Caddy, 2.11.2 or newer (default: {IMAGE})")
     parser.add_argument(
         "--program",
         metavar="PATH",
-        help="run this program of the node, as one without an engine does with  caddy",
+        help="run this Caddy program on the node instead of a container (default on nodes without a"
+        " container engine: caddy)",
     )
     parser.add_argument(
-        "--leave-volumes", action="store_true", help="move without the certificates, and order new ones"
+        "--leave-volumes",
+        action="store_true",
+        help="move the proxy without its certificates, and request new ones",
     )
     parser.set_defaults(run=on)
 
@@ -116,7 +123,9 @@ def root(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print the certificate of the proxy's own authority."""
     proxy = api.domains.list().proxy
     if proxy is None or not proxy.root:
-        raise usage_error("no proxy runs, and so there is no authority", "stratoswarm domains on")
+        raise usage_error(
+            "the proxy is not running, so there is no certificate authority", "stratoswarm domains on"
+        )
     for line in proxy.root.splitlines():
         render.out(line)
     return Exit.DONE
@@ -164,6 +173,6 @@ def _certificate_in(path: str) -> str:
     except OSError as failure:
         raise usage_error(f"{path} cannot be read: {failure.strerror}", "--authority-root root.pem") from None
     if "BEGIN CERTIFICATE" not in text or "PRIVATE KEY" in text or len(text) > _MOST_ROOT:
-        detail = f"{path} has to have certificates as PEM, of at most 16 KiB, and no key"
+        detail = f"{path} must contain PEM certificates, of at most 16 KiB, and no key"
         raise usage_error(detail, "--authority-root root.pem")
     return text

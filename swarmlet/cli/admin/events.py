@@ -29,7 +29,7 @@ def add_events(parser: Parser) -> None:
     """Add the options of ``events``."""
     add_common(parser)
     parser.add_argument(
-        "--limit", "-n", type=whole, default=50, metavar="N", help="show the newest N events (50)"
+        "--limit", "-n", type=whole, default=50, metavar="N", help="show the newest N events (default: 50)"
     )
     parser.add_argument(
         "--follow",

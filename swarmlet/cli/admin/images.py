@@ -25,7 +25,8 @@ def add_push(parser: Parser) -> None:
     parser.add_argument(
         "--engine",
         metavar="SOCKET",
-        help="the engine's socket (that of  docker, else the first of Docker and Podman that is there)",
+        help="the container engine's socket (default: the one that docker uses, or else the first Docker or"
+        " Podman socket found)",
     )
     parser.set_defaults(run=push)
 
@@ -63,7 +64,10 @@ def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if behind:
         runs = "runs" if len(behind) == 1 else "run"
         render.say(f"{few(behind, 3)} still {runs} the image that had this name before")
-        render.say("next: stratoswarm deploy FILE  exchanges it; what  run  started, stop and run again")
+        render.say(
+            "next: to use the new image, run  stratoswarm deploy FILE  again; stop and rerun workloads that"
+            " you started with  run"
+        )
     else:
         render.say(f"next: stratoswarm run {view.name}")
     return Exit.DONE

@@ -30,14 +30,17 @@ def add_kubeconfig(parser: Parser) -> None:
     """Add the options of ``kubeconfig``."""
     add_common(parser)
     parser.add_argument(
-        "--file", metavar="PATH", help="the file to add to; - prints it ($KUBECONFIG, else ~/.kube/config)"
+        "--file",
+        metavar="PATH",
+        help="the file to add to; - prints it (default: $KUBECONFIG, else ~/.kube/config)",
     )
-    parser.add_argument("--name", metavar="NAME", help="the name of the entry (swarmlet-CLUSTER)")
-    parser.add_argument("--address", metavar="HOST:PORT", help="the coordinator that kubectl asks")
+    parser.add_argument("--name", metavar="NAME", help="the name of the entry (default: swarmlet-CLUSTER)")
+    parser.add_argument("--address", metavar="HOST:PORT", help="the coordinator that kubectl connects to")
     parser.add_argument(
         "--user",
         metavar="NAME",
-        help=f"who gets the token (you; on the coordinator's machine the robot {_ROBOT}, with all rights)",
+        help="the user who gets the token (default: you; on the coordinator's machine, the robot account"
+        f" {_ROBOT} with all permissions)",
     )
     users.add_token_options(parser, "365d")
     parser.set_defaults(run=kubeconfig)
@@ -48,7 +51,7 @@ def kubeconfig(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     lasts_s = length_of_time(args.expires)
     cluster = api.cluster.get()
     if not cluster.api:
-        detail = "kubectl needs the port for other machines, also on this one, and that port is closed"
+        detail = "kubectl needs the API port, even on this machine, and that port is closed"
         hint = "start the coordinator with  STRATOSWARM_API=127.0.0.1  (0.0.0.0 for other machines too)"
         raise usage_error(detail, hint)
     name = args.name or f"swarmlet-{cluster.name}"
@@ -67,7 +70,7 @@ def kubeconfig(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             _write(draft, path, to_yaml(merged(config, name, server, token)))
         render.out(f"kubectl uses {name} from now on ({path})")
         if (before := config.get("current-context")) and before != name:
-            render.say(f"to go back: kubectl config use-context {before}")
+            render.say(f"to switch back: kubectl config use-context {before}")
     render.say(note)
     render.say("next: kubectl get nodes")
     return Exit.DONE
@@ -143,7 +146,7 @@ def _locked(path: Path) -> Iterator[Path]:
 
 def _read(path: Path) -> dict[str, Any]:
     if path.exists() and not path.is_file():
-        raise _unusable(path, "it is no plain file")
+        raise _unusable(path, "it is not a plain file")
     try:
         config = from_yaml(path.read_bytes()) or {}
     except FileNotFoundError:
@@ -151,10 +154,10 @@ def _read(path: Path) -> dict[str, Any]:
     except OSError as failure:
         raise _unusable(path, (failure.strerror or "?").lower()) from None
     except ValueError:
-        raise _unusable(path, "it is no valid YAML") from None
+        raise _unusable(path, "it is not valid YAML") from None
     is_config = isinstance(config, dict) and (not config or config.keys() & {"current-context", *_SECTIONS})
     if not is_config or not all(_has_entries(config.get(section) or []) for section in _SECTIONS):
-        raise _unusable(path, "it is no configuration of kubectl")
+        raise _unusable(path, "it is not a kubeconfig file")
     return dict(config)
 
 

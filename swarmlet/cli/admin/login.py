@@ -40,8 +40,8 @@ def add_login(parser: Parser) -> None:
         "invitation",
         nargs="+",  # a mail may have broken it into lines
         metavar="INVITATION",
-        help="what  stratoswarm users invite  printed, or with --server a token of  users token ;"
-        " - reads it from a pipe",
+        help="an invitation from  stratoswarm users invite , or with --server a token from  users token ; -"
+        " reads it from standard input",
     )
     parser.add_argument(
         "--server",
@@ -49,9 +49,13 @@ def add_login(parser: Parser) -> None:
         help="for a token: the cluster's addresses, with commas between them",
     )
     parser.add_argument(
-        "--pin", metavar="SHA256", help="for a token: the cluster's authority, as  users token  printed it"
+        "--pin",
+        metavar="SHA256",
+        help="for a token: the cluster's certificate authority, as  users token  printed it",
     )
-    parser.add_argument("--name", metavar="NAME", help="what the cluster is called here (its own name)")
+    parser.add_argument(
+        "--name", metavar="NAME", help="the name of the new context (default: the cluster's name)"
+    )
     parser.set_defaults(run=login)
     parser.is_partial = is_partial
 
@@ -59,7 +63,7 @@ def add_login(parser: Parser) -> None:
 def login(args: argparse.Namespace, render: Renderer) -> Exit:
     """Log in to a cluster on another machine, and use it from now on."""
     if args.name == LOCAL or (args.name and not is_node_name(args.name)):
-        detail = f"--name {args.name[:40]!r}: small letters, digits and inner hyphens, and not {LOCAL}"
+        detail = f"--name {args.name[:40]!r}: lowercase letters, digits and inner hyphens, and not {LOCAL}"
         raise usage_error(detail, "--name home")
     name, role, facts = _by_token(args, render) if args.server else _by_invitation(args, render)
     context_files.choose(name)
@@ -155,7 +159,7 @@ def _read(text: str) -> Invitation:
         raise usage_error(detail, f"add --server and --pin: {WHOLE_COMMAND}")
     invitation = read_pasted_invitation(text)
     if invitation is None or not invitation.endpoints:
-        detail = "the invitation is not whole: it was cut off or mistyped"
+        detail = "the invitation is incomplete: it was cut off or mistyped"
         raise usage_error(detail, "copy all of it, from  swarm_user_  to its end")
     return invitation
 

@@ -59,15 +59,16 @@ def add_members(parser: Parser) -> None:
         choices=_ACTIONS,
         default="ls",
         metavar="ACTION",
-        help="ls: list them; add: print the command that makes another machine one; add NAME --votes-only:"
-        " let a node vote; remove NAME; replace OLD NEW: remove one, and let another have its part; handover"
-        " [NAME]: let another one decide",
+        help="ls: list coordinators; add: print the command that adds a coordinator; add NAME --votes-only:"
+        " let a node vote; remove NAME; replace OLD NEW: replace a member; handover [NAME]: change the"
+        " leader",
     )
     parser.add_argument("names", nargs="*", metavar="NAME", help="a coordinator, or a node that votes")
     parser.add_argument(
         "--votes-only",
         action="store_true",
-        help="with add: a node keeps the coordinators' log sealed and votes, so that two of them are enough",
+        help="with add: let a node vote as a tiebreaker, so that two coordinators are enough; it stores"
+        " their log encrypted",
     )
     parser.add_argument("--yes", "-y", action="store_true", help="remove without asking")
     add_output(parser)
@@ -134,9 +135,7 @@ def _let_vote(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def _add(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not api.coordinators.prepare_group().together:
-        render.say(
-            "the coordinator starts anew, to keep its log together with others; nodes are back in seconds"
-        )
+        render.say("the coordinator restarts to replicate its log; nodes reconnect within seconds")
         _await_group(api)
     if all(user.name != _ROBOT for user in api.users.list().items):
         api.users.add(UserRequest(name=_ROBOT, kind=PrincipalKind.ROBOT, role=Granted.ADMIN))
@@ -157,7 +156,7 @@ def _await_group(api: Api) -> None:
         except SwarmletError as failure:
             if failure.code not in {Code.COORDINATOR_NOT_RUNNING, *ELECTING}:
                 raise
-    raise error(Code.TIMED_OUT, what_waited="the coordinator to start anew", seconds=f"{_PATIENCE_S:g}")
+    raise error(Code.TIMED_OUT, what_waited="the coordinator to restart", seconds=f"{_PATIENCE_S:g}")
 
 
 def _remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
@@ -220,7 +219,7 @@ def let_lead(api: Api, name: str | None = None) -> str:
         raise error(
             Code.COORDINATOR_UNFIT,
             name=name,
-            why=f"it did not get ready, and {leader} decides; its log says why",
+            why=f"it did not become ready, and {leader} is the leader; its log says why",
         )
     return leader
 

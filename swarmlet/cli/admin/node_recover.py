@@ -28,15 +28,15 @@ def add_recover(parser: Parser) -> None:
         "--to",
         default="",
         metavar="NODE",
-        help="restore on this node; by default on the best one for each application",
+        help="restore on this node; by default on the best one for each app",
     )
     add_app(parser, "recover only")
     parser.add_argument(
-        "--folder", default="", metavar="NAME", help="also look for backups in this folder that a node lends"
+        "--folder", default="", metavar="NAME", help="also look for backups in this folder that a node shares"
     )
     parser.add_argument("--dry-run", action="store_true", help="only check the backups, and show the plan")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask before restoring")
-    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the applications run")
+    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the apps run")
     parser.set_defaults(run=recover)
 
 
@@ -50,7 +50,7 @@ def recover(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     _show(plan.recovery, render)
     planned = [one for one in plan.recovery if one.state is RecoveryState.PLANNED]
     if not planned:
-        detail, hint = f"no application of {args.node} can be recovered", "see the notes above"
+        detail, hint = f"no app of {args.node} can be recovered", "see the notes above"
         raise error(Code.RECOVERY_INCOMPLETE, detail=detail, node=args.node, hint=hint)
     if args.dry_run:
         return Exit.DONE

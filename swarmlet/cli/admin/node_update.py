@@ -37,14 +37,14 @@ _NEWS: Final = {
 def add_update(parser: Parser) -> None:
     """Add the options of ``nodes update``."""
     add_common(parser)
-    parser.add_argument("node", nargs="*", help="name, id or an unambiguous prefix (without it: all nodes)")
+    parser.add_argument("node", nargs="*", help="name, id or an unambiguous prefix (default: all nodes)")
     add_waves(parser)
     instead = parser.add_mutually_exclusive_group()
     for flag, text in (
-        ("dry-run", "say what would happen to each node, and change nothing"),
-        ("status", "show how far the update is, or how the last one ended"),
-        ("stop", "ask no further node; those that restart now finish"),
-        ("retry", "go on after a halt or a stop, and ask the nodes again that failed or refused"),
+        ("dry-run", "show what would happen to each node, and change nothing"),
+        ("status", "show the progress of the update, or the result of the last one"),
+        ("stop", "stop the update; nodes that are already restarting finish theirs"),
+        ("retry", "resume a halted or stopped update, and retry the nodes that failed or refused"),
     ):
         instead.add_argument(f"--{flag}", action="store_true", help=text)
     add_output(parser, ("table", "json", "yaml"))
@@ -59,16 +59,30 @@ def add_waves(parser: Parser) -> None:
         action="append",
         default=[],
         metavar="KEY==VALUE",
-        help="only nodes like this: room==lab, arch==arm64, name==shop-* (repeat for more)",
+        help="only nodes that match: room==lab, arch==arm64, name==shop-* (repeat for more)",
     )
-    add("--window", metavar="HOURS", help="let nodes restart only then: 02:00-05:00, 'Mon-Fri 22:00-06:00'")
-    add("--timezone", metavar="ZONE", help="whose clock --window means (UTC)")
-    add("--wave", type=int, metavar="N", help="the most nodes that restart together (a quarter of them)")
-    add("--downloads", type=int, metavar="N", help=f"the most nodes that download at a time ({DOWNLOADS})")
+    add(
+        "--window",
+        metavar="HOURS",
+        help="restart agents only in this time window: 02:00-05:00, 'Mon-Fri 22:00-06:00'",
+    )
+    add("--timezone", metavar="ZONE", help="the time zone of --window (default: UTC)")
+    add(
+        "--wave",
+        type=int,
+        metavar="N",
+        help="the maximum number of agents that restart at a time (default: a quarter of them)",
+    )
+    add(
+        "--downloads",
+        type=int,
+        metavar="N",
+        help=f"the maximum number of nodes that download at a time (default: {DOWNLOADS})",
+    )
     add(
         "--trial",
         metavar="TIME",
-        help="how long the new version may take to connect before it is undone (5m)",
+        help="how long the new version may take to connect before it is rolled back (default: 5m)",
     )
     add("--detach", "-d", action="store_true", help="do not wait for the nodes")
 
@@ -95,9 +109,7 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     request = request_of(args, tuple(args.node))
     action = next((flag for flag in ("status", "stop", "retry") if getattr(args, flag)), None)
     if action is not None and request != NodeUpdateRequest():
-        detail = (
-            f"--{action} is for the whole update that there is, and takes no nodes or options of a new one"
-        )
+        detail = f"--{action} applies to the whole current update, and takes no nodes or options of a new one"
         raise usage_error(detail, f"stratoswarm nodes update --{action}")
     if action == "status":
         view = api.agents.status()
@@ -121,7 +133,7 @@ def follow(view: NodeUpdateView, api: Api, render: Renderer, *, wait: bool) -> N
         render.warn(note)
     if not wait or view.state is not UpdateState.RUNNING:
         return view
-    render.say(f"updating nodes to {view.version}; it goes on without this command: {_STATUS}")
+    render.say(f"updating nodes to {view.version}; it continues without this command: {_STATUS}")
     said = {node.node_uid: node for node in view.nodes if node.progress is Progress.UPDATED}
 
     def has_ended(now: NodeUpdateView) -> bool:
@@ -163,8 +175,8 @@ def summary(view: NodeUpdateView) -> str:
     if view.state is UpdateState.NONE:
         return f"there was no update of nodes yet; to give them {view.version}: stratoswarm nodes update"
     counts = ", ".join(f"{count} {progress}" for progress, count in view.counts.items() if count)
-    away = "; nodes that are away take it when they return" if view.counts[Progress.AWAY] else ""
-    retry = "to go on: stratoswarm nodes update --retry"
+    away = "; nodes that are offline are updated when they return" if view.counts[Progress.AWAY] else ""
+    retry = "to continue: stratoswarm nodes update --retry"
     how = {
         UpdateState.PLANNED: f"was not begun ({counts}){view.reason and f'; it {view.reason}'}",
         UpdateState.RUNNING: f"is under way ({counts}); to see how far it is: {_STATUS}",

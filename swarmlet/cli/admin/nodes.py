@@ -43,15 +43,15 @@ def add_ls(parser: Parser) -> None:
         "--watch",
         "-w",
         action="store_true",
-        help="look every second and print the list again when it has changed",
+        help="refresh the list whenever it changes",
     )
     parser.add_argument(
         "--where",
         action="append",
         default=[],
         metavar="KEY==VALUE",
-        help="show only nodes like this: room==lab, arch==arm64, class!=datacenter, name==shop-*"
-        " (repeat for more)",
+        help="show only nodes that match: room==lab, arch==arm64, class!=datacenter, name==shop-* (repeat"
+        " for more)",
     )
     add_output(parser)
     parser.set_defaults(run=ls)
@@ -65,7 +65,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     has_nodes = listing.show(_NODES, args, api, render, **query)
     if not has_nodes and args.output in ("table", "wide"):
         hint = "no node has joined yet; next: stratoswarm cluster create-join-token"
-        render.say("no node is like that; to see all: stratoswarm nodes ls" if args.where else hint)
+        render.say("no node matches; to see all: stratoswarm nodes ls" if args.where else hint)
     return Exit.DONE
 
 
@@ -196,7 +196,7 @@ def add_rtt(parser: Parser) -> None:
     """Add the options of ``nodes rtt``."""
     add_common(parser)
     parser.add_argument("node", help="the node that measures: name, id or an unambiguous prefix")
-    parser.add_argument("other", help="the node that it measures the way to")
+    parser.add_argument("other", help="the node to measure the round-trip time to")
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=rtt)
 
@@ -215,7 +215,7 @@ def rtt(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``nodes rm``."""
     add_common(parser)
-    parser.add_argument("node", nargs="+", help="its whole name, or the beginning of its id")
+    parser.add_argument("node", nargs="+", help="the node's full name, or a prefix of its id")
     parser.add_argument(
         "--block", action="store_true", help="also refuse its hardware until you run  stratoswarm nodes allow"
     )
@@ -227,7 +227,7 @@ def _add_leave_volumes(parser: Parser) -> None:
     parser.add_argument(
         "--leave-volumes",
         action="store_true",
-        help="leave the volumes there: their work begins on other nodes, with empty ones",
+        help="leave the volumes on the node; their workloads start on other nodes with empty volumes",
     )
 
 
@@ -242,7 +242,7 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     render.say(f"removed {node.name}; the cluster refuses its certificate from now on")
     if node.profile.volumes:
         names = ", ".join(f"{volume.name} of {volume.workload}" for volume in node.profile.volumes[:5])
-        render.warn(f"volumes stay on its disk ({names}); if it joins again, the same work finds them")
+        render.warn(f"volumes stay on its disk ({names}); if it joins again, the same workloads reuse them")
     if args.block:
         render.say(
             f"its hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"
@@ -273,7 +273,7 @@ def add_readmit(parser: Parser) -> None:
         action=CommaList,
         default="",
         metavar="LIST",
-        help="allow the node more than its token did, comma separated: gpu, docker, device, root, ports,"
+        help="additional permissions for the node, comma separated: gpu, docker, device, root, ports,"
         " host-network, net-admin",
     )
     parser.set_defaults(run=readmit)
@@ -306,7 +306,9 @@ def add_rename(parser: Parser) -> None:
     """Add the options of ``nodes rename``."""
     add_common(parser)
     parser.add_argument("node", metavar="OLD", help="name, id or an unambiguous prefix")
-    parser.add_argument("name", metavar="NEW", help="small letters, digits and inner hyphens")
+    parser.add_argument(
+        "name", metavar="NEW", help="the new name: lowercase letters, digits and inner hyphens"
+    )
     parser.set_defaults(run=rename)
 
 
@@ -319,9 +321,9 @@ def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.say(f"{node.was} is now {node.name}")
     if node.workloads:
         render.warn(
-            f"these workloads name {node.was} or {node.name}, and take the node for another one now:"
-            f" {', '.join(node.workloads)}; deploy them with the right name,"
-            f" or go back:  stratoswarm nodes rename {node.name} {node.was}"
+            f"these workloads refer to {node.was} or {node.name}, and now treat it as a different node:"
+            f" {', '.join(node.workloads)}; deploy them with the right name, or undo the rename:"
+            f"  stratoswarm nodes rename {node.name} {node.was}"
         )
     return Exit.DONE
 
@@ -384,12 +386,15 @@ def set_availability(args: argparse.Namespace, api: Api, render: Renderer) -> Ex
         why = f"; it has a notice of interruption: {notice}" if notice else ""
         render.say(f"{node.name} is {node.availability}{why}")
         if args.wanted is Availability.DRAINING and (unfinished := _unfinished_work(api, node)):
-            render.say(f"these go on there until their task or run has ended: {', '.join(unfinished)}")
+            render.say(
+                f"these workloads stay on the node until their task or run finishes: {', '.join(unfinished)}"
+            )
 
     code = with_each(args.node, set_one, render)
     if args.wanted is not Availability.ACTIVE and not _takes_work(api):
         render.warn(
-            "no node takes new work now: work that ends or is moved waits; stratoswarm nodes uncordon NODE"
+            "no node accepts new workloads now, so workloads that need a node will wait; to undo this, run"
+            "  stratoswarm nodes uncordon NODE"
         )
     return code
 

@@ -20,7 +20,9 @@ _ADD = "stratoswarm notify add NAME  asks for its URL, such as ntfys://ntfy.sh/T
 def add_add(parser: Parser) -> None:
     """Add the options of ``notify add``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="what you call it; its URL is asked for, or piped in")
+    parser.add_argument(
+        "name", metavar="NAME", help="a name for the receiver; enter its URL at the prompt, or pipe it in"
+    )
     parser.add_argument("argument", nargs="*", help=argparse.SUPPRESS)
     parser.set_defaults(run=add)
 
@@ -35,7 +37,7 @@ def add_ls(parser: Parser) -> None:
 def add_test(parser: Parser) -> None:
     """Add the options of ``notify test``."""
     add_common(parser)
-    parser.add_argument("name", nargs="*", metavar="NAME", help="a receiver (all)")
+    parser.add_argument("name", nargs="*", metavar="NAME", help="a receiver (default: all)")
     parser.set_defaults(run=send_trials)
 
 
@@ -49,9 +51,11 @@ def add_rm(parser: Parser) -> None:
 def add(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Add a receiver, or give it another URL."""
     if args.argument not in ([], ["-"]) or "://" in args.name:  # not repeated: a terminal may be recorded
-        raise usage_error("the URL is no argument: it is a secret, and your shell would keep it", _ADD)
+        raise usage_error(
+            "do not pass the URL as an argument: it is a secret, and your shell history would keep it", _ADD
+        )
     receiver = api.receivers.put(args.name, ReceiverRequest(url=_url(args.name)))
-    render.out(f"{receiver.name} ({receiver.service}) is told of problems from now on")
+    render.out(f"{receiver.name} ({receiver.service}) will be notified of problems")
     render.say(f"next: stratoswarm notify test {receiver.name}")
     return Exit.DONE
 
@@ -85,7 +89,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     render.emit(listed, args.output, table=table, names=lambda: [one.name for one in listed.items])
     if not listed.items and args.output in {"table", "wide"}:
-        render.say(f"nobody is told of problems; next: {_ADD}")
+        render.say(f"there are no notification receivers; next: {_ADD}")
     return Exit.DONE
 
 
@@ -98,7 +102,7 @@ def send_trials(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     def send(name: str) -> None:
         if why := api.receivers.send_trial(name).failure:
             raise error(Code.TRIAL_NOT_DELIVERED, name=name, why=why)
-        render.out(f"{name} took the trial")
+        render.out(f"sent a test message to {name}")
 
     return with_each(names, send, render)
 

@@ -35,21 +35,23 @@ def add_on(parser: Parser) -> None:
     parser.add_argument(
         "url",
         metavar="URL",
-        help="a repository of restic, such as s3:https://HOST/BUCKET or sftp:USER@HOST:/PATH",
+        help="a restic repository, such as s3:https://HOST/BUCKET or sftp:USER@HOST:/PATH",
     )
     parser.add_argument(
         "--folder",
         default="backups",
         metavar="NAME",
-        help="the folder with the backups, which a node lends (backups)",
+        help="the shared folder that holds the backups (default: backups)",
     )
-    parser.add_argument("--node", default="", metavar="NODE", help="that node, where several lend the folder")
+    parser.add_argument(
+        "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
+    )
     parser.add_argument(
         "--also",
         action="append",
         default=[],
         metavar="NAME",
-        help="copy this folder of that node too; repeatable",
+        help="also copy this shared folder of the same node (repeat for more)",
     )
     parser.add_argument(
         "--env-file",
@@ -61,18 +63,19 @@ def add_on(parser: Parser) -> None:
         "--keep",
         default="",
         metavar="COUNTS",
-        help=f"how many daily, weekly and monthly copies stay, or all (as before, else {DEFAULT_KEEP})",
+        help="how many daily, weekly and monthly copies to keep, or all (default: the previous value, or"
+        f" {DEFAULT_KEEP})",
     )
     parser.add_argument(
-        "--limit-upload", type=whole, default=0, metavar="KIB", help="upload at most so many KiB a second"
+        "--limit-upload", type=whole, default=0, metavar="KIB", help="the upload limit in KiB per second"
     )
     parser.add_argument(
         "--sheet",
         default="recovery.txt",
         metavar="FILE",
-        help="the recovery sheet to write, or an earlier one (recovery.txt)",
+        help="the recovery sheet to write, or an earlier one (default: recovery.txt)",
     )
-    parser.add_argument("--image", default="", help=f"the image of restic, 0.17 or newer ({IMAGE})")
+    parser.add_argument("--image", default="", help=f"the image of restic, 0.17 or newer (default: {IMAGE})")
     parser.set_defaults(run=on)
 
 
@@ -85,11 +88,11 @@ def add_off(parser: Parser) -> None:
 def add_get(parser: Parser) -> None:
     """Add the options of ``offsite get``."""
     add_common(parser)
-    parser.add_argument("app", metavar="APP", help="the application")
+    parser.add_argument("app", metavar="APP", help="the app")
     parser.add_argument(
         "--before",
         metavar="TIME",
-        help="take its last backup before this date or time (UTC), such as 2026-12-01",
+        help="download the app's last backup before this date or time (UTC), such as 2026-12-01",
     )
     parser.set_defaults(run=get)
 

@@ -108,11 +108,12 @@ def add_approve(parser: Parser) -> None:
         action=CommaList,
         default="",
         metavar="LIST",
-        help="what the cluster may use on this node, comma separated: gpu, docker, device,"
-        " exec, ports, host-network, net-admin; with docker, images may begin as root, unless you add"
-        " no-root",
+        help="what the cluster may use on this node, comma separated: gpu, docker, device, exec, ports,"
+        " host-network, net-admin; with docker, images may start as root, unless you add no-root",
     )
-    parser.add_argument("--yes", "-y", action="store_true", help="with an ID: you have compared the codes")
+    parser.add_argument(
+        "--yes", "-y", action="store_true", help="with an ID: confirm that you have compared the codes"
+    )
     parser.set_defaults(run=approve)
 
 

@@ -25,8 +25,8 @@ def add_ls(parser: Parser) -> None:
 def add_dismiss(parser: Parser) -> None:
     """Add the options of ``problems dismiss``."""
     add_common(parser)
-    parser.add_argument("problem", help="its id")
-    parser.add_argument("--undo", action="store_true", help="show it again")
+    parser.add_argument("problem", help="the id of the problem")
+    parser.add_argument("--undo", action="store_true", help="show a dismissed problem again")
     parser.set_defaults(run=dismiss)
 
 
@@ -50,7 +50,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     render.emit(listed, args.output, table=table, names=lambda: [one.problem_id for one in listed.items])
     if not listed.items and args.output in {"table", "wide"}:
-        render.say("all is well")
+        render.say("no problems found")
     for name in (name for one in listed.items if args.output == "table" for name in one.recoverable[:3]):
         render.say(f"next: if {name} will not come back:  stratoswarm nodes recover {name}")
     return Exit.DONE

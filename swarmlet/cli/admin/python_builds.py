@@ -28,7 +28,9 @@ def add_ls(parser: Parser) -> None:
 def add(args: argparse.Namespace, render: Renderer) -> Exit:
     """Keep a build for later deployments."""
     build = python_builds.add(Path(args.file))
-    render.say(f"added Python {build.version} for {build.processor}: nodes get it with work that needs it")
+    render.say(
+        f"added Python {build.version} for {build.processor}: nodes get it with workloads that need it"
+    )
     return Exit.DONE
 
 

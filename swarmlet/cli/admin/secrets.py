@@ -20,13 +20,15 @@ from swarmlet.model.spec import REGISTRY
 def add_set(parser: Parser) -> None:
     """Add the options of ``secret set``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="what it is called, and the name of its file")
+    parser.add_argument(
+        "name", metavar="NAME", help="the name of the secret, which is also its file name in workloads"
+    )
     parser.add_argument("argument", nargs="*", help=argparse.SUPPRESS)
     parser.add_argument("--file", metavar="FILE", help="the file that holds the value (-, standard input)")
     parser.add_argument(
         "--no-update",
         action="store_true",
-        help="leave workloads that use it as they are; their next version has the new value",
+        help="do not restart the workloads that use the secret; they get the new value at their next update",
     )
     parser.set_defaults(run=set_secret)
 
@@ -55,7 +57,7 @@ def rotate(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Make the cluster encrypt with a new key, and print which values a holder of the old key can read."""
     exposed = api.cluster.rotate_key()
     render.out("the cluster encrypts secrets and environment values with a new key from now on")
-    render.say("what it stored before still opens, also in backups, and running work goes on")
+    render.say("older values and backups can still be decrypted, and workloads keep running")
     if exposed.secrets or exposed.workloads:
         render.say("if somebody else has an old backup and its passphrase, change these values too:")
     for name in exposed.secrets:
@@ -69,7 +71,10 @@ def rotate(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Store a value under a name, and update the workloads that use it."""
     if args.argument not in ([], ["-"]):  # not repeated: a terminal may be recorded
-        detail = "the value of a secret is no argument: other users can read those, and your shell keeps them"
+        detail = (
+            "do not pass a secret as an argument: other users can see arguments, and your shell history"
+            " keeps them"
+        )
         raise usage_error(detail, f"stratoswarm secret set {args.name}  asks for it")
     if args.argument and args.file not in {None, "-"}:
         raise _unfit("both - and --file name the value")
@@ -82,7 +87,7 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     secret = api.secrets.put(args.name, request)
     render.out(f"{secret.name} is set")
     if secret.updated:
-        render.say(f"{', '.join(secret.updated)} will get it by an update")
+        render.say(f"{', '.join(secret.updated)} will be updated with the new value")
         render.say(f"next: stratoswarm update status {secret.updated[0]}")
     elif host != args.name:
         render.say(f"nodes pull images from {host} with it, for workloads that you run or deploy from now on")

@@ -41,16 +41,16 @@ def add_ls(parser: Parser) -> None:
 def add_show(parser: Parser) -> None:
     """Add the options of ``template show``."""
     add_common(parser)
-    parser.add_argument("template", help="its name, as  stratoswarm template ls  has it")
+    parser.add_argument("template", help="the name of a template from  stratoswarm template ls")
     parser.set_defaults(run=show)
 
 
 def add_use(parser: Parser) -> None:
     """Add the options of ``template use``."""
     add_common(parser)
-    parser.add_argument("template", help="its name, as  stratoswarm template ls  has it")
+    parser.add_argument("template", help="the name of a template from  stratoswarm template ls")
     parser.add_argument(
-        "folder", nargs="?", help="where to put it (a folder of its name in the current directory)"
+        "folder", nargs="?", help="the destination folder (default: a new folder named after the template)"
     )
     parser.set_defaults(run=use)
 

@@ -26,7 +26,7 @@ def token_of(text: str) -> str:
     token = pasted_token(text)
     if token is None:
         detail = (
-            "the token is not whole: it was cut off or mistyped" if text.strip() else "the token is empty"
+            "the token is incomplete: it was cut off or mistyped" if text.strip() else "the token is empty"
         )
         raise usage_error(detail, f"copy all of it, from  {TOKEN}  to its end")
     return token

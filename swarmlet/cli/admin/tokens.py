@@ -53,13 +53,14 @@ def add_create(parser: Parser) -> None:
     parser.add_argument(
         "--expires",
         metavar="TIME",
-        help="how long the token is valid: 30m, 24h, 7d (1h; with --ephemeral 7d)",
+        help="how long the token is valid: 30m, 24h, 7d (default: 1h; with --ephemeral 7d)",
     )
     parser.add_argument(
         "--uses",
         type=whole,
         metavar="N",
-        help="how many devices may join with the token (1); with --ephemeral, how many at a time (10)",
+        help="how many devices may join with the token (1); with --ephemeral, how many at a time (default:"
+        " 10)",
     )
     _add_group_options(parser)
     parser.add_argument(
@@ -75,9 +76,8 @@ def add_create(parser: Parser) -> None:
         action=CommaList,
         default="",
         metavar="LIST",
-        help="what the cluster may use on these nodes, comma separated: gpu, docker, device,"
-        " exec, ports, host-network, net-admin; with docker, images may begin as root, unless you add"
-        " no-root",
+        help="what the cluster may use on these nodes, comma separated: gpu, docker, device, exec, ports,"
+        " host-network, net-admin; with docker, images may start as root, unless you add no-root",
     )
     parser.add_argument(
         "--cidr",
@@ -106,8 +106,8 @@ def add_create(parser: Parser) -> None:
     parser.add_argument(
         "--replace",
         metavar="NODE",
-        help="give the device the name and labels of this node, and what it was allowed;"
-        " that node is removed when the device joins",
+        help="replace this node: the new node gets its name, labels and permissions, and the old node is"
+        " removed",
     )
     parser.add_argument("--force", action="store_true", help="allow --expires of more than 7 days")
     parser.add_argument("--qr", action="store_true", help="also print the token as a QR code on stderr")
@@ -119,18 +119,18 @@ def _add_group_options(parser: Parser) -> None:
     parser.add_argument(
         "--ephemeral",
         action="store_true",
-        help="for a launch template: the nodes get names of their own, leave at shutdown,"
-        " and are removed when they stay away",
+        help="for autoscaling groups: nodes get unique names, leave at shutdown, and are removed when they"
+        " stay offline",
     )
     parser.add_argument(
         "--remove-after",
         metavar="TIME",
-        help="how long an ephemeral node may be down before it is removed (5m)",
+        help="how long an ephemeral node may be down before it is removed (default: 5m)",
     )
     parser.add_argument(
         "--low-data",
         action="store_true",
-        help=f"for metered lines: give the nodes the label {_LOW_DATA}",
+        help=f"for metered connections: give the nodes the label {_LOW_DATA}",
     )
 
 

@@ -45,16 +45,27 @@ _T = TypeVar("_T")
 def add_ui(parser: Parser) -> None:
     """Add the arguments of ``ui``."""
     add_common(parser)
-    parser.add_argument("--port", type=whole, default=0, metavar="N", help="port on 127.0.0.1 (a free one)")
+    parser.add_argument(
+        "--port", type=whole, default=0, metavar="N", help="port on 127.0.0.1 (default: a free one)"
+    )
     parser.add_argument("--no-browser", action="store_true", help="only print the address")
     parser.add_argument(
         "--link",
         action="store_true",
-        help="instead print an address that works once, for a phone or a screen: the coordinator serves it",
+        help="print a single-use sign-in link for a phone or a display; the coordinator serves that"
+        " dashboard",
     )
-    parser.add_argument("--role", choices=ROLES[1:], help="what that screen may do (viewer)")
-    parser.add_argument("--name", help="what it is called, also in the audit log (screen-ROLE)")
-    parser.add_argument("--expires", metavar="TIME", help=f"how long it stays signed in: 12h, 90d ({LIFE})")
+    parser.add_argument(
+        "--role",
+        choices=ROLES[1:],
+        help="with --link: the role of the browser that signs in (default: viewer)",
+    )
+    parser.add_argument(
+        "--name", help="with --link: the browser's name in the audit log (default: screen-ROLE)"
+    )
+    parser.add_argument(
+        "--expires", metavar="TIME", help=f"how long the browser stays signed in: 12h, 90d (default: {LIFE})"
+    )
     parser.set_defaults(run=ui)
 
 
@@ -195,7 +206,7 @@ def _request(body: bytes, kind: type[_T]) -> _T:
     try:
         return msgspec.json.decode(body, type=kind)
     except (msgspec.MsgspecError, UnicodeError) as failure:
-        raise invalid_request(str(failure), "open the page anew") from None
+        raise invalid_request(str(failure), "reload the dashboard") from None
 
 
 class _Target(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -30,8 +30,8 @@ from swarmlet.tokens.durations import length_of_time
 #: The names of the roles, as users type them.
 ROLES = tuple(role.value for role in Granted)
 _MEANING = (
-    "viewer sees everything but the values of environments and secrets, operator also runs, changes and stops"
-    " work, admin may do everything, scraper reads the metrics alone"
+    "viewer sees everything but the values of environment variables and secrets, operator also runs, changes"
+    " and stops workloads, admin may do everything, scraper can only read metrics"
 )
 
 
@@ -45,17 +45,19 @@ def add_ls(parser: Parser) -> None:
 def add_invite(parser: Parser) -> None:
     """Add the options of ``users invite``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="what the person is called, also in the audit log")
-    _add_role(parser, "--role", "needed for somebody new")
+    parser.add_argument("name", metavar="NAME", help="the user's name, which also appears in the audit log")
+    _add_role(parser, "--role", "required for a new user")
     _add_scope(parser, "of the whole cluster")
-    _add_life(parser, "365d", "how long the person stays logged in")
+    _add_life(parser, "365d", "how long the user stays logged in")
     parser.set_defaults(run=invite)
 
 
 def add_token(parser: Parser) -> None:
     """Add the options of ``users token``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="what the program is called, also in the audit log")
+    parser.add_argument(
+        "name", metavar="NAME", help="the robot account's name, which also appears in the audit log"
+    )
     add_token_options(parser, "90d")
     parser.add_argument(
         "--access",
@@ -69,13 +71,13 @@ def add_token_options(parser: Parser, life: str) -> None:
     """Add the options for the rights of a new robot, and for the life of its token."""
     _add_role(parser, "--role", "needed for a new name")
     _add_scope(parser, "of the whole cluster")
-    _add_life(parser, life, "how long the token is good")
+    _add_life(parser, life, "how long the token is valid")
 
 
 def add_grant(parser: Parser) -> None:
     """Add the options of ``users grant``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="a person or a robot")
+    parser.add_argument("name", metavar="NAME", help="a user or a robot")
     parser.add_argument("role", metavar="ROLE", choices=ROLES, help=_MEANING)
     _add_exec(parser)
     _add_scope(parser, "as before")
@@ -86,7 +88,7 @@ def add_grant(parser: Parser) -> None:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``users rm``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="a person or a robot")
+    parser.add_argument("name", metavar="NAME", help="a user or a robot")
     _add_yes(parser)
     parser.set_defaults(run=remove)
 
@@ -105,7 +107,9 @@ def _add_role(parser: Parser, flag: str, when: str) -> None:
 
 def _add_exec(parser: Parser) -> None:
     parser.add_argument(
-        "--exec", action="store_true", help="also allow exec, cp and port-forward, which lead inside replicas"
+        "--exec",
+        action="store_true",
+        help="also allow exec, cp and port-forward, which give access to the inside of replicas",
     )
 
 
@@ -114,8 +118,8 @@ def _add_scope(parser: Parser, usual: str) -> None:
         "--on",
         metavar="KEY=VALUE|all",
         type=_scope,
-        help="see and use nothing but the nodes with this label and what runs there for it; all is the whole"
-        f" cluster ({usual})",
+        help="restrict the user to nodes with this label, and to the workloads of that scope; all means the"
+        f" whole cluster (default: {usual})",
     )
 
 
@@ -130,7 +134,10 @@ def _add_life(parser: Parser, usual: str, text: str) -> None:
 
 def _add_yes(parser: Parser) -> None:
     parser.add_argument(
-        "--yes", "-y", action="store_true", help="do not ask before the last administrator is gone"
+        "--yes",
+        "-y",
+        action="store_true",
+        help="do not ask before removing or demoting the last administrator",
     )
 
 
@@ -244,7 +251,7 @@ def known_or_new(  # noqa: PLR0913 - as the options are
     known = next((user for user in api.users.list().items if user.name == name), None)
     if known is None:
         if role is None:
-            detail = f"nobody is called {name} yet, so say what they may do"
+            detail = f"{name} is a new user, and needs a role"
             raise usage_error(detail, f"--role {' | '.join(ROLES)}")
         request = UserRequest(name=name, kind=kind, role=Granted(role), exec=enters, scope=scope or "")
         return api.users.add(request)
@@ -283,7 +290,7 @@ def _confirm_last_admin(args: argparse.Namespace, api: Api, render: Renderer) ->
     if admins == [args.name] and not args.yes:
         left = "only root and the coordinator's user, on its machine, can administer the cluster after this"
         warning = f"{args.name} is the last administrator: {left}"
-        agree(warning, f"{warning}; go on", "stratoswarm users invite NAME --role admin", api, render)
+        agree(warning, f"{warning}; continue", "stratoswarm users invite NAME --role admin", api, render)
 
 
 def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:

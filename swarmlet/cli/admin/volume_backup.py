@@ -29,22 +29,24 @@ def add_backup(parser: Parser) -> None:
     """Add the options of ``volume backup``."""
     add_common(parser)
     parser.epilog = "To back up the cluster itself, use 'stratoswarm cluster backup'."
-    parser.add_argument("app", metavar="APP", help="the application, or a workload that belongs to none")
+    parser.add_argument("app", metavar="APP", help="the app, or a workload that is not part of an app")
     parser.add_argument(
         "target",
         nargs="?",
         metavar="FILE",
-        help="a new file, or a folder (this one) for a file named after the application and the time",
+        help="a new file, or a folder in which to create one (default: the current folder)",
     )
     parser.add_argument(
-        "--folder", metavar="NAME", help="write it into this folder that a node lends instead"
+        "--folder", metavar="NAME", help="write the backup to this shared folder on a node instead"
     )
-    parser.add_argument("--node", default="", metavar="NODE", help="that node, where several lend the folder")
+    parser.add_argument(
+        "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
+    )
     parser.add_argument(
         "--keep",
         type=whole,
         metavar="N",
-        help="delete all but the application's last N backups in the folder",
+        help="delete all but the app's last N backups in the folder",
     )
     parser.set_defaults(run=backup)
 
@@ -58,7 +60,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.out(follow(api, render, job).stage)
         place = f"--folder {args.folder}{args.node and ' --node '}{args.node}"
         name = job.name.rpartition(" ")[2]
-        render.say(f"to bring it back:  stratoswarm volume restore {name} {place}")
+        render.say(f"to restore it:  stratoswarm restore {name} {place}")
         return Exit.DONE
     plan = api.volumes.backup_plan(args.app)
     path = _path_of(args, plan)
@@ -68,7 +70,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
                 work = partial(receive_into, staged, Progress(f"from {source}", render))
                 converse(partial(api.volumes.export, args.app, ExportRequest(source=source)), render, work)
         except KeyboardInterrupt:
-            render.say(f"the same command goes on with what is in {staged.path}")
+            render.say(f"run the same command again to resume from {staged.path}")
             raise
         size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
         deleted, protected = backup_folder.prune(str(path.parent), path.name, args.keep or 0, plan.backed_up)
@@ -100,9 +102,9 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         raise usage_error(f"{args.target} is on this machine, and --folder on a node", "name one of them")
     if args.folder and "/" in args.folder:
         hint = f"stratoswarm volume backup {args.app} {args.folder}  writes to this machine"
-        raise usage_error("--folder takes the name under which a node lends a folder, and no path", hint)
+        raise usage_error("--folder needs the name of a shared folder, not a path", hint)
     if args.node and not args.folder:
-        raise usage_error("--node names the node that lends a folder", "add  --folder NAME")
+        raise usage_error("--node names the node that shares a folder", "add  --folder NAME")
 
 
 def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
@@ -115,7 +117,11 @@ def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
     is_folder = Path(target).is_dir() or target.endswith(("/", os.sep))
     path = Path(target, archive.file_name(plan.name, plan.now_ms)) if is_folder else Path(target)
     if target == "-" or os.path.lexists(path):
-        detail = "a backup is no stream: it needs a file" if target == "-" else f"{path} is there already"
+        detail = (
+            "a backup cannot be written to standard output: it needs a file"
+            if target == "-"
+            else f"{path} already exists"
+        )
         raise usage_error(detail, "name a new file, or a folder")
     if path.suffix.lower() in _COMPRESSED:
         plain = path.with_name(f"{path.stem.removesuffix('.tar')}.tar")

@@ -22,10 +22,12 @@ def add_restore(parser: Parser) -> None:
     parser.add_argument(
         "file",
         metavar="FILE",
-        help="a file that  volume backup  wrote; with --folder its name, or an application's for the last",
+        help="a backup file; with --folder, a file name, or an app's name for its latest backup",
     )
-    parser.add_argument("--folder", metavar="NAME", help="take it from this folder that a node lends")
-    parser.add_argument("--node", default="", metavar="NODE", help="that node, where several lend the folder")
+    parser.add_argument("--folder", metavar="NAME", help="read the backup from this shared folder on a node")
+    parser.add_argument(
+        "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
+    )
     parser.add_argument(
         "--only",
         action="append",
@@ -33,27 +35,28 @@ def add_restore(parser: Parser) -> None:
         metavar="VOLUME",
         help="restore only this volume, as NAME or WORKLOAD/NAME, and keep the version that runs; repeatable",
     )
-    parser.add_argument(
-        "--as", dest="name", metavar="NAME", help="restore the application under another name"
-    )
+    parser.add_argument("--as", dest="name", metavar="NAME", help="restore the app under another name")
     parser.add_argument(
         "--to",
         default="",
         metavar="NODE",
-        help="the node, even if a constraint names another; by default where it is, or the best",
+        help="restore on this node, even if a constraint names another (default: the app's current node, or"
+        " the best fit)",
     )
     parser.add_argument(
-        "--replace", action="store_true", help="destroy the data that the application has now"
+        "--replace", action="store_true", help="overwrite the app's current data, which is then lost"
     )
-    parser.add_argument("--dry-run", action="store_true", help="only check the file, and say what goes where")
-    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the application runs")
+    parser.add_argument(
+        "--dry-run", action="store_true", help="only check the backup, and show what would be restored where"
+    )
+    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the app runs")
     parser.set_defaults(run=restore)
 
 
 def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Check a backup, send its volumes to nodes, and deploy its application as it was."""
     if args.node and not args.folder:
-        raise usage_error("--node names the node that lends a folder", f"--to {args.node}  restores on it")
+        raise usage_error("--node names the node that shares a folder", f"--to {args.node}  restores on it")
     options = RestoreOptions(
         to=args.to, replace=args.replace, only=tuple(args.only), name=args.name, dry_run=args.dry_run
     )

@@ -24,7 +24,7 @@ def add_ls(parser: Parser) -> None:
     """Add the options of ``volume ls``."""
     add_common(parser)
     add_output(parser)
-    parser.add_argument("--app", metavar="APP", help="only those of this application")
+    parser.add_argument("--app", metavar="APP", help="list only the volumes of this app")
     parser.set_defaults(run=ls)
 
 
@@ -38,10 +38,10 @@ def add_rm(parser: Parser) -> None:
         help="the volume; WORKLOAD/NAME or APP/WORKLOAD/NAME if several have the name",
     )
     parser.add_argument(
-        "--app", metavar="APP", help="only those of this application; without NAME all of them"
+        "--app", metavar="APP", help="delete only volumes of this app; without NAME, all of them"
     )
-    parser.add_argument("--replica", type=whole, metavar="N", help="only that of this replica")
-    parser.add_argument("--node", metavar="NODE", help="only what is on this node")
+    parser.add_argument("--replica", type=whole, metavar="N", help="delete only the volume of this replica")
+    parser.add_argument("--node", metavar="NODE", help="delete only volumes on this node")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask before the data is destroyed")
     parser.set_defaults(run=remove)
 
@@ -78,7 +78,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         volumes, args.output, table=table, names=lambda: [_full_name(volume) for volume in volumes.items]
     )
     for node, why in volumes.silent.items():
-        render.say(f"{node} was not asked ({why}): its volumes are shown as it last told of them")
+        render.say(f"{node} was not asked ({why}): its volumes are shown as last reported")
     for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
         render.warn(f"{name} is not where it was")
         render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
@@ -105,7 +105,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove volumes, once the user has agreed."""
     if not (args.volume or args.app):
         raise usage_error(
-            "no volume is named", "stratoswarm volume rm NAME , or  --app APP  for all of an application"
+            "no volume is named", "stratoswarm volume rm NAME , or  --app APP  for all of an app"
         )
     volumes = _selected(args, api.volumes.list().items)
     for volume in volumes:
@@ -121,9 +121,9 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         if all(volume.lost for volume in volumes):
             what, otherwise = (
                 f"up the lost data of {summary}",
-                "stratoswarm volume restore FILE  brings a backup",
+                "stratoswarm volume restore FILE  restores a backup",
             )
-            agree(f"this gives {what}", f"give {what}, and begin empty", otherwise, api, render)
+            agree(f"this gives {what}", f"give {what}, and start empty", otherwise, api, render)
         else:
             what, otherwise = f"the data in {summary}", "stratoswarm cp  copies data out first"
             agree(f"this destroys {what}", f"destroy {what}", otherwise, api, render)

@@ -80,8 +80,8 @@ def add_join(parser: Parser) -> None:
         "--timeout",
         metavar="TIME",
         dest="join_timeout",
-        help="how long to try a first join when no coordinator answers: 30s, 10m; then exit with 7"
-        " (without it: a few times, a minute at most)",
+        help="how long to try a first join when no coordinator answers: 30s, 10m; then exit with code 7"
+        " (default: a few times, a minute at most)",
     )
     add_joining(parser)
     parser.set_defaults(run=join)
@@ -95,7 +95,7 @@ def add_joining(parser: Parser) -> None:
         metavar="FILE",
         help="a file that holds the join token (SWARM_AUTH_TOKEN_FILE);  -  for standard input",
     )
-    parser.add_argument("--once", action="store_true", help="join and exit, without running work")
+    parser.add_argument("--once", action="store_true", help="join and exit, without running workloads")
     parser.add_argument(
         "--at-boot", action="store_true", help="run as a service, which the machine starts at every boot"
     )
@@ -234,7 +234,8 @@ def add_leave(parser: Parser) -> None:
     parser.add_argument(
         "--uninstall",
         action="store_true",
-        help="also remove service, settings, data directory and program; volumes that hold data stay",
+        help="also remove the system service, settings, data directory and program; volumes with data are"
+        " kept",
     )
     add_settings(parser, node_settings.SETTINGS, _WHERE)
     parser.set_defaults(run=leave)
@@ -283,7 +284,7 @@ def add_test_connection(parser: Parser) -> None:
     """Add the options of ``test-connection``."""
     add_common(parser)
     parser.add_argument(
-        "--token", metavar="TOKEN", help="a join token, to check that the cluster that answers is its cluster"
+        "--token", metavar="TOKEN", help="a join token, to verify that the right cluster answers"
     )
     parser.add_argument(
         "--token-file", metavar="FILE", help="a file that holds the join token;  -  for standard input"

@@ -56,7 +56,7 @@ _OF_CONTAINER: Final = "/opt/swarmlet"
 def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
     """Make the machine start this device's node at boot, and start it now; ``join`` makes a new one."""
     if args.once:
-        raise usage_error("--once ends after the join, and --at-boot goes on", "leave one of them out")
+        raise usage_error("--once ends after the join, and --at-boot continues", "leave one of them out")
     found, typed = _node(args), at_boot.typed(NODE, args)
     if found.uid != os.geteuid():
         return at_boot.as_owner(NODE, found, typed, render)
@@ -229,7 +229,7 @@ def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -
     elif status.engine_fault:  # the join ran as root, and the service does not
         render.warn(status.engine_fault)
     if not status.connected:
-        render.warn(f"the agent is not connected yet, and goes on trying: {status.connection.why}")
+        render.warn(f"the agent is not connected yet, and keeps trying: {status.connection.why}")
     elif is_member:
         render.say("it is connected and accepts work")
     else:

@@ -26,7 +26,7 @@ def add_profile(parser: Parser) -> None:
     """Add the options of ``profile-hardware``."""
     add_common(parser)
     parser.add_argument(
-        "-o", "--output", choices=("json", "yaml"), default="json", help="output format (json)"
+        "-o", "--output", choices=("json", "yaml"), default="json", help="output format (default: json)"
     )
     add_settings(parser, node_settings.SETTINGS, _PROFILE_SETTINGS)
     parser.set_defaults(run=profile)
@@ -174,7 +174,7 @@ def add_identity_show(parser: Parser) -> None:
         "--output",
         choices=("table", "json", "yaml", "pem"),
         default="table",
-        help="output format (table)",
+        help="output format (default: table)",
     )
     add_settings(parser, node_settings.SETTINGS, frozenset({"data_dir"}))
     parser.set_defaults(run=identity_show)

@@ -33,7 +33,7 @@ def add_discover(parser: Parser) -> None:
     add_common(parser)
     _add_looking(parser, _LOOK_S)
     parser.add_argument(
-        "--token", metavar="TOKEN", help="a join token, to check which cluster that answers is its cluster"
+        "--token", metavar="TOKEN", help="a join token, to show which of the clusters found it belongs to"
     )
     parser.add_argument(
         "--token-file", metavar="FILE", help="a file that holds the join token;  -  for standard input"
@@ -97,14 +97,14 @@ def _add_looking(parser: Parser, default_s: float) -> None:
         type=_seconds,
         default=default_s,
         metavar="SECONDS",
-        help=f"how long to search, from 0.5 to 600 ({default_s:g})",
+        help=f"how long to search, from 0.5 to 600 (default: {default_s:g})",
     )
     parser.add_argument(
         "--domain",
         action="append",
         type=_domain,
         metavar="DOMAIN",
-        help="search DNS for _stratoswarm.DOMAIN (repeat for more; without it: the system's search domains)",
+        help="search DNS for _stratoswarm.DOMAIN (repeat for more; default: the system's search domains)",
     )
 
 

@@ -63,11 +63,12 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
         render.say(f"{manager.name} {runs} and {boot}, with the settings in {manager.settings}")
         _warn_of_hidden(manager, config, render)
     if other:
-        render.warn(f"this machine has a node that these checks do not see; next: {other}")
+        render.warn(f"this machine has a node that was not checked; next: {other}")
     failed = sum(finding.state == checks.FAILED for finding in report.findings)
     warned = sum(finding.state == checks.WARNING for finding in report.findings)
     render.say(
-        f"{failed} failed, {warned} to look at, of {len(report.findings)} checks; doctor changed nothing"
+        f"{failed} failed, {warned} with warnings, out of {len(report.findings)} checks; doctor changed"
+        " nothing"
     )
     return Exit.DOCTOR if failed else Exit.DONE
 

@@ -66,7 +66,7 @@ def add_unshare(parser: Parser) -> None:
 def add_privileged(parser: Parser) -> None:
     """Add the options of ``privileged``."""
     _add_options(parser)
-    parser.add_argument("state", nargs="?", choices=("on", "off"), help="without it, show which one holds")
+    parser.add_argument("state", nargs="?", choices=("on", "off"), help="omit it to show the current setting")
     parser.set_defaults(run=privileged)
 
 

@@ -9,18 +9,19 @@ from swarmlet.cli.render import Renderer
 
 #: The explanation for each word.
 _MEANINGS: Final = {
-    "suspect": "suspect: the node's heartbeats are late; its work stays there until it is down",
+    "suspect": "suspect: the node's heartbeats are late; its workloads stay there until it is down",
     "lease": "a lease lapses when a node has sent no heartbeat for that long; the node then counts as down",
-    "low-data": "low-data: the node spares data, so its loss is noticed later: after 5 minutes",
-    "FROM": "FROM lease: the coordinator saw it by the node's heartbeats; FROM gossip: other nodes saw it",
+    "low-data": "low-data: the node sends fewer heartbeats, so it counts as down only after 5 minutes",
+    "FROM": "FROM lease: the coordinator detected the event from the node's heartbeats; FROM gossip: other"
+    " nodes reported it",
     "EPOCH": "EPOCH counts how often the replica was given to a node",
     "VERSION": "a VERSION counts the deployments of the workload; it is not the tag of its image",
-    "LIMIT": "LIMIT is the most memory that the replica may use (--memory)",
+    "LIMIT": "LIMIT is the memory limit of the replica (--memory)",
     "points": "the numbers are points: of the nodes that fit, the one with the most gets the replica",
 }
 #: Plain words for parts of a node's score, whose names programs read.
 _PARTS: Final = {
-    "spares GPUs": "takes no GPU node from other work",
+    "spares GPUs": "leaves GPU nodes free",
     "mains": "not on battery",
     "keeps limits": "can enforce its limits",
 }

@@ -204,7 +204,7 @@ def runs(item: WorkloadView) -> Table:
             node,
             instant(run.ended_ms),
             "-" if run.exit_code is None else str(run.exit_code),
-            run.reason + (f" (how {run.lost} before it went is not known)" if run.lost else ""),
+            run.reason + (f" (the results of {run.lost} earlier runs are unknown)" if run.lost else ""),
         ]
         for run, node in pairs[:_RUNS]
     ]
@@ -213,7 +213,7 @@ def runs(item: WorkloadView) -> Table:
 def _why(replica: AssignmentView) -> str:
     """Return the reason for a replica's state; a running replica that is not healthy yet always has one."""
     if replica.healthy is False and replica.state is AssignmentState.RUNNING:
-        return replica.reason or "not well yet"
+        return replica.reason or "not healthy yet"
     return replica.reason or "-"
 
 

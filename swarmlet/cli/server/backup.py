@@ -32,10 +32,13 @@ GOSSIPED_MS = 7 * 86_400_000
 _ASKING_S = 3.0
 _NODE_MOVES = (
     "- the node beside the backed up coordinator runs here now, under its old name; an agent that stayed on"
-    " that machine ends with its work (SWL-216), and can join as a new node. Its volumes are not in"
-    " this backup: applications that had data there wait for  stratoswarm volume restore"
+    " that machine ends with its work (SWL-216), and can join as a new node. Its volumes are not in this"
+    " backup: apps that had data there wait for  stratoswarm volume restore"
 )
-_TRIAL = "- this is a trial: no node comes here; start it, look at it, end it, and delete the directory"
+_TRIAL = (
+    "- this is a test restore: no node will connect to it; start it, check it, stop it, and delete the"
+    " directory"
+)
 
 
 def add_backup(parser: Parser) -> None:
@@ -59,9 +62,11 @@ def add_restore(parser: Parser) -> None:
     purposes.add_argument(
         "--trial",
         action="store_true",
-        help="only try the backup: the copy stays off the network, and the living cluster keeps its nodes",
+        help="do a test restore: the copy stays off the network, and the running cluster keeps its nodes",
     )
-    purposes.add_argument("--force", action="store_true", help="restore although the old coordinator answers")
+    purposes.add_argument(
+        "--force", action="store_true", help="restore even if the old coordinator is still running"
+    )
     _add_passphrase(parser, "decrypts the keys in the backup")
     parser.set_defaults(run=restore)
 
@@ -165,7 +170,10 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
 def _about(made_ms: int, now_ms: int) -> Iterator[str]:
     """Yield lines that say which data a restored cluster has and which it lacks."""
     yield "- nodes come back by themselves, with their work, also to another address on their network"
-    yield "- workloads that you started since then end, those that you stopped run again: stratoswarm ps"
+    yield (
+        "workloads started since the backup will stop, and those stopped since then will run again:"
+        " stratoswarm ps"
+    )
     if now_ms - made_ms > GOSSIPED_MS:
         forgotten = f"{instant(made_ms)} and {instant(now_ms - GOSSIPED_MS)}"
         yield f"- nodes that you removed between {forgotten} are members again: stratoswarm nodes rm NAME"

@@ -42,7 +42,7 @@ _ENGINE_MEANS = "the cluster may use Docker or Podman on the device, which gives
 _NODE_TIMEOUT_S = 10.0
 _UP = "the cluster is up:"
 _NAME = "stratoswarm"
-_NODE_ENDED = "the local node ended with exit code"
+_NODE_ENDED = "the local node exited with code"
 _MEND = "next: solve the node's problem above, then  stratoswarm down  and  stratoswarm up"
 
 
@@ -52,7 +52,7 @@ _MEND = "next: solve the node's problem above, then  stratoswarm down  and  stra
 def add_init(parser: Parser) -> None:
     """Add the options of ``cluster init``."""
     add_common(parser)
-    parser.add_argument("--name", default=_NAME, help=f"the cluster's name ({_NAME})")
+    parser.add_argument("--name", default=_NAME, help=f"the cluster's name (default: {_NAME})")
     _add_join(parser)
     parser.set_defaults(run=init)
 
@@ -71,7 +71,8 @@ def _add_join(parser: Parser) -> None:
     parser.add_argument(
         "--join",
         metavar="INVITATION",
-        help="be another coordinator of a cluster, as  stratoswarm cluster members add  prints it",
+        help="join a cluster as an additional coordinator, with the invitation from  stratoswarm cluster"
+        " members add",
     )
 
 
@@ -145,14 +146,14 @@ def start(args: argparse.Namespace, render: Renderer) -> Exit | int:
 def add_up(parser: Parser) -> None:
     """Add the options of ``up``."""
     add_common(parser)
-    parser.add_argument("--name", default=_NAME, help=f"the name of a new cluster ({_NAME})")
+    parser.add_argument("--name", default=_NAME, help=f"the name of a new cluster (default: {_NAME})")
     parser.add_argument(
         "--no-node", action="store_true", help="start only the coordinator, no node on this machine"
     )
     parser.add_argument(
         "--no-root",
         action="store_true",
-        help="never let containers begin as root on this machine's new node, or with the printed token",
+        help="never let containers start as root on this machine's new node, or with the printed token",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="run in the background;  stratoswarm down  stops it"
@@ -233,7 +234,7 @@ def _refuse_running(record: Record, render: Renderer) -> None:
         if (
             failure.code == Code.ALREADY_RUNNING
         ):  # people type  up -d  for an application, as with Docker Compose
-            render.say("the cluster runs already; an application starts by  stratoswarm deploy")
+            render.say("the cluster runs already; an app starts by  stratoswarm deploy")
         raise
 
 
@@ -425,9 +426,9 @@ def _await_node(child: up.Child, api: Api, render: Renderer, interrupted: up.Int
     code = child.process.poll()
     if code in up.FINAL:
         child.given_up = True
-        render.warn(f"{_NODE_ENDED} {code} and does not start again; the cluster goes on without it")
+        render.warn(f"{_NODE_ENDED} {code} and does not restart; the cluster continues without it")
         return
-    render.warn("the local node is not ready yet; the cluster goes on without it")
+    render.warn("the local node is not ready yet; the cluster continues without it")
 
 
 def _mint(api: Api, *, expires_s: int, allow: tuple[str, ...] = ()) -> tuple[str, MintedView]:

@@ -27,10 +27,14 @@ def add_down(parser: Parser) -> None:
     """Add the options of ``down``."""
     add_common(parser)
     parser.add_argument(
-        "--not-at-boot", action="store_true", help="also remove the service of  up --at-boot;  all data stay"
+        "--not-at-boot",
+        action="store_true",
+        help="also remove the system service that  up --at-boot  installed; all data is kept",
     )
     parser.add_argument(
-        "--uninstall", action="store_true", help="also remove service, settings and programs; all data stay"
+        "--uninstall",
+        action="store_true",
+        help="also remove the system service, settings and programs; all data is kept",
     )
     parser.set_defaults(run=down)
 
@@ -54,8 +58,8 @@ def down(args: argparse.Namespace, render: Renderer) -> Exit:
     if containers:
         names = few(containers, _NAMED)
         render.say(
-            f"containers run on without it: {names};"
-            " to end them:  stratoswarm up -d,  then  stratoswarm stop NAME"
+            f"these containers keep running: {names}; to stop them:  stratoswarm up -d,  then  stratoswarm"
+            " stop NAME"
         )
     return Exit.DONE
 
@@ -87,7 +91,7 @@ def _uninstall(directory: str, manager: Manager | None, containers: list[str], r
     for line in left:
         render.say(line)
     if containers and not left:
-        render.say(f"containers run on without it: {few(containers, _NAMED)}; to find them:  docker ps")
+        render.say(f"these containers keep running: {few(containers, _NAMED)}; to find them:  docker ps")
     return Exit.DONE
 
 

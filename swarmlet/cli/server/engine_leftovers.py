@@ -14,9 +14,9 @@ from swarmlet.workloads.containers.identity import LABEL_NODE
 
 #: What each kind is to the user, and the words of the command that removes it, in the order that works.
 _KINDS = {
-    "container": ("containers stay, and go on running; to remove them", "rm --force"),
+    "container": ("containers stay, and keep running; to remove them", "rm --force"),
     "network": ("networks stay; to remove them", "network rm"),
-    "volume": ("volumes stay, with their data; to delete them for good", "volume rm"),
+    "volume": ("volumes stay, with their data; to delete them permanently", "volume rm"),
 }
 
 

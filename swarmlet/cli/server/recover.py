@@ -52,7 +52,8 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
     if state.others:
         names = ", ".join(state.others)
         render.say(
-            f"- if others of {names} are left, run this command there too: go on where most records are"
+            f"- if others of {names} are left, run this command there too: continue on the machine with the"
+            " most records"
         )
         render.say(f"- never start {names} again: nodes refuse them from now on; delete what they have")
     _confirm(args.confirm, state.cluster, render)
@@ -94,6 +95,6 @@ def _confirm(typed: str | None, cluster: str, render: Renderer) -> None:
     if typed is None:
         if not sys.stdin.isatty():
             raise usage_error("nobody can be asked", f"--confirm {cluster}")
-        typed = render.ask(f"to go on alone from there, type the cluster's name ({cluster}): ").strip()
+        typed = render.ask(f"to continue alone from there, type the cluster's name ({cluster}): ").strip()
     if typed != cluster:
-        raise usage_error(f"the cluster is called {cluster}", "type its name to go on")
+        raise usage_error(f"the cluster is called {cluster}", "type its name to continue")

@@ -58,7 +58,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     if installed.has_data(CLUSTER, directory):
         command = sudo(os.geteuid()) + deletion(directory)
         render.say(
-            f"the cluster's keys and data stay in {directory}; to delete all in it for good:  {command}"
+            f"the cluster's keys and data stay in {directory}; to delete all in it permanently:  {command}"
         )
 
 

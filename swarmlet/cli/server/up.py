@@ -33,10 +33,10 @@ START_TIMEOUT_S = 30.0
 #: The same in a service: nobody waits there, and a small device may be slow while it boots.
 _SERVICE_START_S = 300.0
 #: Printed when a coordinator runs and has no leader, and the seconds that an election is given.
-WAITS = "no coordinator decides for the cluster yet: this one runs, and waits until more of them do"
+WAITS = "the cluster has no leader yet: this coordinator is running, and waits for more coordinators"
 _ELECTED_S = 10.0
 #: Printed when this machine has no coordinator any more, as far as ``up`` can see.
-ALONE = "this machine goes on as a node, without a coordinator"
+ALONE = "this machine continues as a node, without a coordinator"
 _PAUSES_S = (1.0, 2.0, 5.0, 10.0, 30.0)
 #: A child that ran this long before it died starts again without a longer pause.
 _STEADY_S = 60.0
@@ -95,14 +95,14 @@ class Child:
         if self.given_up:
             return False
         if code in FINAL:
-            render.warn(f"the {self.plan.name} ended with exit code {code} and does not start again")
+            render.warn(f"the {self.plan.name} exited with code {code} and does not restart")
             return False
         if not self.due:
             steady = time.monotonic() - self.began > _STEADY_S
             self.deaths = 1 if steady else self.deaths + 1
             pause = _PAUSES_S[min(self.deaths, len(_PAUSES_S)) - 1]
             self.due = time.monotonic() + pause
-            render.warn(f"the {self.plan.name} ended with exit code {code}; it starts again in {pause:g} s")
+            render.warn(f"the {self.plan.name} exited with code {code}; it starts again in {pause:g} s")
         elif time.monotonic() >= self.due:
             self.due = 0.0
             self._start()
@@ -267,7 +267,7 @@ class EndedError(Exception):
 
     def __init__(self, code: int) -> None:
         self.code = code
-        super().__init__(f"the coordinator ended with exit code {code}")
+        super().__init__(f"the coordinator exited with code {code}")
 
 
 def note(children: Sequence[Child], record: Record) -> list[tuple[str, int]]:

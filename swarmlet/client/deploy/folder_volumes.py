@@ -31,7 +31,9 @@ def overwriting(request: DeployRequest, names: Collection[str]) -> DeployRequest
     known = {volume.name for workload in request.workloads for volume in workload.volumes if volume.listing}
     for name in sorted({*names} - known):
         hint = f"name one of {few(sorted(known), 5)}" if known else "leave --overwrite out"
-        raise usage_error(f"--overwrite names {name[:63]!r}, and no such volume follows a folder", hint)
+        raise usage_error(
+            f"--overwrite names {name[:63]!r}, and no volume of that name is copied from a folder", hint
+        )
     word = secrets.token_hex(8)
     return _changed(
         request, lambda one: replace(one, overwrite=word) if one.listing and one.name in names else one

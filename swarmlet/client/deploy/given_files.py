@@ -84,8 +84,8 @@ def _as_json(content: Mapping[str, Any]) -> bytes:
     try:
         return json.dumps(content, default=_plain, allow_nan=False).encode()
     except (TypeError, ValueError, RecursionError) as fault:
-        hint = "give texts, numbers, paths, lists and mappings"
-        raise usage_error(f"a value cannot stand in a deploy file: {fault}", hint) from None
+        hint = "use strings, numbers, paths, lists and mappings"
+        raise usage_error(f"a value cannot be used in a deploy file: {fault}", hint) from None
 
 
 def _plain(value: object) -> object:

@@ -36,7 +36,7 @@ def with_options(request: DeployRequest, options: DeployOptions) -> DeployReques
     """
     if options.every is None:
         if options.timezone:
-            raise usage_error("--timezone is for --every", "stratoswarm deploy --pull --every night")
+            raise usage_error("--timezone requires --every", "stratoswarm deploy --pull --every night")
         return replace(request, pull=options.pull or UNSET)
     times = _TIMES.get(options.every.lower(), options.every)
     if options.every.lower() not in _TIMES:

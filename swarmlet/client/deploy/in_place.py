@@ -54,7 +54,7 @@ class OwnNode:
             why = in_place_permits.why_refused(source, os.path.realpath(project), self._directory)
             if why := why or why_closed(source, logins):
                 raise usage_error(
-                    f"{source} cannot be mounted in place: {why}", "mount a folder that is apart from that"
+                    f"{source} cannot be mounted in place: {why}", "mount a folder outside that path"
                 )
         return self._pinned(request)
 
@@ -86,7 +86,7 @@ class OwnNode:
                 in_place_permits.permit(source, os.path.realpath(project), self._directory)
             except OSError as failure:
                 detail = f"{source} cannot be mounted in place: {failure.filename}: {failure.strerror}"
-                raise usage_error(detail, "mend that, or deploy without --in-place") from None
+                raise usage_error(detail, "fix that, or deploy without --in-place") from None
 
     def _pinned(self, request: DeployRequest) -> DeployRequest:
         workloads = (

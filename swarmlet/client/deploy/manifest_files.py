@@ -64,7 +64,7 @@ def _in_folder(folder: Path, read: Callable[[str], bytes], warn: Callable[[str],
     budget = Budget()
     files = {name: data for name, data in contents.items() if is_manifest(data, budget)}
     if files and (others := [name for name in contents if name not in files]):
-        warn(f"left out, since they are no manifests: {few(others, 5)}")
+        warn(f"skipped these files, which are not manifests: {few(others, 5)}")
     return files
 
 

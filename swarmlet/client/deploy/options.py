@@ -64,16 +64,18 @@ def checked(options: DeployOptions) -> DeployOptions:
         SwarmletError: ``SWL-400``: they contradict each other.
     """
     if options.together and options.spread:
-        raise usage_error("--together and --spread say the opposite", "leave one of them out")
+        raise usage_error("--together and --spread cannot be combined", "leave one of them out")
     if options.replace and not options.adopt:
-        raise usage_error("--replace is for --adopt", "leave it out: a deployment replaces what has changed")
+        raise usage_error(
+            "--replace requires --adopt", "leave it out: a deployment replaces what has changed"
+        )
     if options.adopt and (options.detach or options.pull):
-        detail = "--adopt keeps the images that run, and waits to see whether they get well"
+        detail = "--adopt keeps the images that run, and waits to see whether they become healthy"
         raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
     if options.adopt and options.build:
-        raise usage_error("--adopt keeps the images that run, and builds none anew", "leave --build out")
+        raise usage_error("--adopt keeps the images that run, and does not rebuild them", "leave --build out")
     if options.no_copy and not options.use_shared:
-        raise usage_error("--no-copy is for --use-shared", "add --use-shared, or leave --no-copy out")
+        raise usage_error("--no-copy requires --use-shared", "add --use-shared, or leave --no-copy out")
     paths = (options.no_copy,) if isinstance(options.no_copy, str) else options.no_copy
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
     volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite

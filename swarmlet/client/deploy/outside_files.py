@@ -16,7 +16,9 @@ def outside(project: Path, paths: Iterable[Path]) -> Iterator[str]:
     top = Path(os.path.realpath(project))
     for real in dict.fromkeys(Path(os.path.realpath(path)) for path in paths if os.path.exists(path)):  # noqa: PTH110 - never raises
         if not real.is_relative_to(top):
-            yield f"{real}{'/' if real.is_dir() else ''} is outside the project, and goes to the cluster"
+            yield (
+                f"{real}{'/' if real.is_dir() else ''} is outside the project, and is uploaded to the cluster"
+            )
 
 
 def read_by(project: Path, builds: Iterable[Build]) -> Iterator[Path]:

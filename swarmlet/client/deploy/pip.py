@@ -184,7 +184,7 @@ def _download(
     if done.returncode:
         return why(done.stderr)
     others = [file.name for file in into.iterdir() if file.suffix != ".whl"]
-    return Fault(f"{others[0]} is source code, and nodes build nothing") if others else None
+    return Fault(f"{others[0]} is source code, and nodes do not build packages") if others else None
 
 
 def _run(arguments: Sequence[str], folder: Path) -> subprocess.CompletedProcess[str]:
@@ -219,12 +219,12 @@ def why(output: str) -> Fault:
     """Return in a few words why pip failed. Pure."""
     missing = _MISSING.search(output)
     if changed := _OTHER_HASH.search(output):
-        return Fault(f"the file of {changed[1]} does not have the hash that is written down for it")
+        return Fault(f"the file of {changed[1]} does not match its pinned hash")
     if unfit := _UNFIT.search(output):
         return Fault(f"the wheel {unfit[1]} is not", unfit[1].partition("-")[0])
     if missing is None:
         errors = [one for one in _ERROR.findall(output) if one != "Exception:"]  # a traceback follows that
-        errors = errors or output.strip().splitlines()[-1:] or ["pip failed and said nothing"]
+        errors = errors or output.strip().splitlines()[-1:] or ["pip failed without an error message"]
         return Fault(errors[0])
     if any(sign in output for sign in _SILENT):
         return Fault(f"{missing[1]} was not found, and an index did not answer", is_unanswered=True)

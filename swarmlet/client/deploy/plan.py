@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from swarmlet.manifests.bundle import Bundle
 
 _OLD_ORDER = (
-    "this coordinator keeps  depends_on  only at a first start, and without the health checks of images:"
+    "this coordinator honours  depends_on  only at a first start, and without the health checks of images:"
     "  stratoswarm cluster update"
 )
 
@@ -293,7 +293,7 @@ def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> De
     """Return a request whose services start as ``32b09f17`` can, where all ``sysctls`` need a permission."""
     workloads = [with_restarts(without_options(replace(item, names=UNSET))) for item in request.workloads]
     if any(item.names for item in request.workloads):
-        reporter.warn("with this coordinator no names lead to other nodes or applications: update it")
+        reporter.warn("this coordinator is too old for service names across nodes or apps: update it")
     has_sysctls = any(item.container and item.container.sysctls for item in workloads)
     if has_sysctls and not any("net-admin" in node.capabilities for node in api.nodes.list().items):
         workloads = [

@@ -67,7 +67,7 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
         reporter.say(f"{item.name} {about_addresses(item, addresses)}")
     if is_new and item.network and item.network.node_ports:
-        reporter.say(f"{item.name} is open on its nodes too: {on_nodes(item.network)}")
+        reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}")
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None
@@ -127,7 +127,7 @@ def warn_taken(changes: Iterable[ChangeView], reporter: Reporter) -> None:
         if change.unserved:
             reasons = closed_ports(change.unserved)
             reporter.warn(
-                f"{change.name} will not be reached as asked: {reasons}; free it, or publish another"
+                f"{change.name} will not be reachable: {reasons}; free the port, or publish another"
             )
 
 
@@ -194,7 +194,7 @@ def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter)
     for (name, why), numbers in grouped.items():
         ports = f"port{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if any(numbers) else "the port"
         if why == _REFUSED:
-            reporter.warn(f"nothing listens on {ports} of {name} yet; its output:  stratoswarm logs {name}")
+            reporter.warn(f"nothing listens on {ports} of {name} yet; see its logs:  stratoswarm logs {name}")
         else:
             reporter.warn(f"{ports} of {name} cannot be reached: {why}")
 

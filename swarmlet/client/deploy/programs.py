@@ -89,7 +89,7 @@ def with_script(  # noqa: PLR0913 - as packages()
         request = replace(request, files=(*request.files, *map(wheels.add, needs.files)))
         imported = needs.imported
         if needs.packages is not None:
-            reporter.say(f"takes {len(needs.packages.requirements)} packages from {needs.packages.origin}")
+            reporter.say(f"using {len(needs.packages.requirements)} packages from {needs.packages.origin}")
             asked = asked._replace(packages=needs.packages.requirements, locked=needs.packages.locked)
     request = packages(api, request, asked, wheels, reporter)
     warn_of_lacking(imported, modules_of(request.packages, wheels), request.files, reporter.warn)

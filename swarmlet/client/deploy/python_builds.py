@@ -139,7 +139,7 @@ def add(file: Path) -> BuildView:
         with file.open("rb") as source, _storing(_path(version, processor)) as target:
             shutil.copyfileobj(source, target)
     except (tarfile.TarError, EOFError, zlib.error):
-        raise _no_build(file, "it is no .tar.gz archive, or it is cut off") from None
+        raise _no_build(file, "it is not a .tar.gz archive, or it is truncated") from None
     except OSError as failure:
         detail = f"{failure.filename or file}: {(failure.strerror or str(failure)).lower()}"
         raise usage_error(detail, f"name a file that can be read; its copy goes to {_directory()}") from None
@@ -198,7 +198,7 @@ def _copy_checked(source: IO[bytes], target: IO[bytes], expected: str) -> None:
         digest.update(piece)
         target.write(piece)
     if digest.hexdigest() != expected:
-        raise OSError("what came has another SHA-256")
+        raise OSError("the download has the wrong SHA-256")
 
 
 @contextlib.contextmanager
@@ -218,7 +218,7 @@ def _storing(path: Path) -> Iterator[IO[bytes]]:
 
 def _no_build(file: Path, why: str) -> SwarmletError:
     hint = f"take an archive such as {address('3.13', 'x86_64')}"
-    return usage_error(f"{file} is no standalone build of Python: {why}", hint)
+    return usage_error(f"{file} is not a standalone build of Python: {why}", hint)
 
 
 def _view(version: str, processor: str) -> BuildView:

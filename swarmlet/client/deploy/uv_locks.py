@@ -66,7 +66,7 @@ def of_script(script: Script, folder: Path, warn: Callable[[str], None]) -> tupl
     if script.path and (uv := _program()):
         options = ("--script", str(path), *(["--frozen"] if has_lock else []))
         return _export(uv, options, path.parent, lock if has_lock else path)
-    why = "uv is not on the PATH" if script.path else "it is no file that uv can read"
+    why = "uv is not on the PATH" if script.path else "uv cannot read the file"
     if named := sorted(_SOURCES.intersection(script.for_uv)):
         detail = f"the script's block says in tool.uv.{named[0]} where its packages come from, and {why}"
         raise error(Code.NO_PACKAGES, detail=detail, hint="install uv, or name the requirements")

@@ -146,7 +146,7 @@ def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, top: Path, written
         raise OSError("it leads out of the copy")
     if member.isdir():
         if os.path.lexists(path) and not path.is_dir():
-            raise OSError("it is there, and is no folder")
+            raise OSError("it is there, and is not a folder")
         path.mkdir(member.mode & 0o755 | 0o700, exist_ok=True)
     elif path.is_dir() and not (replaces and path.is_symlink()):
         raise OSError("it is there, and is a folder")
@@ -179,7 +179,7 @@ def _write_file(content: IO[bytes], member: tarfile.TarInfo, path: Path) -> None
     """Write a file under a temporary name until it is complete; an existing one keeps its owner and mode."""
     exists = os.path.lexists(path)
     if exists and not path.is_file():
-        raise OSError("it is there, and is no file")
+        raise OSError("it is there, and is not a file")
     if exists and not os.access(path.parent, os.W_OK):
         with path.open("wb") as file:
             shutil.copyfileobj(content, file)

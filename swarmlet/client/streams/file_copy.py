@@ -123,7 +123,7 @@ class Remote:
     def refused(self, why: str, *, here: bool = False) -> SwarmletError:
         """Return the error of a failed copy, with advice; ``here`` says that the fault is on this machine."""
         if here:
-            hint = "mend that on this machine if you need it, and run the same command again"
+            hint = "fix that on this machine if you need it, and run the same command again"
         elif self._is_kept:
             hint = f"stratoswarm logs {self.name}"
         elif self._into and re.search("(?i)permission denied|read-only", why):
@@ -226,7 +226,7 @@ def download(remote: Remote, target: str, remarks: Remarks) -> None:
     local = Path(target)
     with remote.far:
         if not remote.is_folder and remote.path.endswith("/"):
-            raise remote.refused("it is no folder")
+            raise remote.refused("it is not a folder")
         if not remote.is_folder and target.endswith(("/", os.sep)) and not local.is_dir():
             raise _no_folder(local)
         fetch(local / _own_name(remote.path) if local.is_dir() else local, remote, remarks)
@@ -289,7 +289,7 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
     if remote.is_folder:
         return [(source, _own_name(portable.with_slashes(source))) for source in sources]
     if several:
-        detail = f"{remote.path} is no folder in the workload, and there are several files to copy"
+        detail = f"{remote.path} is not a folder in the workload, and there are several files to copy"
         raise usage_error(detail, "name a folder that is there")
     name = _own_name(remote.path)
     if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):

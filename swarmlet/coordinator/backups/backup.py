@@ -251,7 +251,7 @@ def _check_target(target: Path, name: str) -> None:
             "it is a directory", f"stratoswarm cluster backup {name.rstrip('/')}/cluster-backup.tar"
         )
     if target.exists() and not stat.S_ISREG(target.stat().st_mode):
-        raise UnfitError("it is no file", f"stratoswarm cluster backup - > {name}")
+        raise UnfitError("it is not a file", f"stratoswarm cluster backup - > {name}")
 
 
 @contextlib.contextmanager

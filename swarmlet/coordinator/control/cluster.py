@@ -46,14 +46,14 @@ async def set_api(context: Context, request: ApiPortRequest) -> ApiPortView:
     """
     services, example = context.services, "stratoswarm cluster api on 0.0.0.0:7947"
     if services.switch_api is None or services.group is not None:
-        detail = "the port stays as it is: several coordinators need it, and a trial of a restore has none"
+        detail = "the port stays as it is: several coordinators need it, and a test restore has none"
         raise invalid_request(detail, "stratoswarm users rm NAME  shuts one user out")
     try:
         address = parse_address(request.address, API_PORT) if request.on else None
     except ValueError:
         address = None
     if request.on and not (address and is_ip(address.host)):
-        raise invalid_request(f"{request.address!r} is no IP address to listen on", example)
+        raise invalid_request(f"{request.address!r} is not an IP address to listen on", example)
     try:
         note = await services.switch_api(address)
     except SwarmletError as failure:

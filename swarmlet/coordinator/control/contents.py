@@ -119,7 +119,7 @@ def _content_faults(content: Content, spec: WorkloadSpec, unproven: set[str]) ->
         held, whole = (0, False) if file.digest in unproven else content.progress_of(file.digest)
         path = "its folder" if file.path == "." else file.path
         if not whole:
-            yield f"{spec.name}: nobody brought {path} (SHA-256 {file.digest[:12]})"
+            yield f"{spec.name}: nobody uploaded {path} (SHA-256 {file.digest[:12]})"
         elif held != file.size:
             yield f"{spec.name}: {path} has {held} bytes, not {file.size}"
     for name, image in pushed_images(spec).items():

@@ -165,8 +165,8 @@ async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool
     hint = f"stratoswarm nodes drain {row.name}  moves it away first"
     if row.state is not NodeState.READY:
         hint = (
-            f"{row.name} is {row.state}: start it and drain it, or first restore its applications on other"
-            f" nodes:  stratoswarm nodes recover {row.name}"
+            f"{row.name} is {row.state}: start it and drain it, or first restore its apps on other nodes:"
+            f"  stratoswarm nodes recover {row.name}"
         )
     await volumes.leave(context, row, hint, agreed=leave_volumes)
     await context.writer.apply(
@@ -252,7 +252,7 @@ async def rename(context: Context, ref: str, name: str) -> RenamedView:
     """Give a node another name."""
     services, node = context.services, await lookup.member(context, ref)
     if not is_node_name(name):
-        detail = f"{name!r} is no name of a node: it has small letters, digits and inner hyphens"
+        detail = f"{name!r} is not a valid node name: use lowercase letters, digits and inner hyphens"
         raise invalid_request(detail, f"stratoswarm nodes rename {node.name} {to_node_name(name) or 'NAME'}")
     await require_format(context)
     await context.writer.apply(

@@ -48,7 +48,7 @@ async def dismiss(context: Context, problem_id: str, *, undo: bool) -> ProblemLi
     """
     found = next((one for one in await _current(context) if one.view.problem_id == problem_id), None)
     if found is None:
-        detail = f"there is no problem {problem_id[:40]!r}; it may be over"
+        detail = f"there is no problem {problem_id[:40]!r}; it may be resolved"
         raise invalid_request(detail, "stratoswarm problems --all")
     if context.services.group is not None:
         await context.services.group.prepare(dismissals.FORM, ())

@@ -40,7 +40,7 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
     now_ms = context.now_ms()
     host = name.removeprefix(REGISTRY)
     if not (re.search(CALLED, name) or (host != name and re.search(_HOST, host))):
-        detail = f"a secret cannot be called {name[:63]!r}: small letters, digits and inner . _ -"
+        detail = f"a secret cannot be called {name[:63]!r}: lowercase letters, digits and inner . _ -"
         raise invalid_request(detail, "stratoswarm secret set mqtt-password")
     if host != name and not _is_login(request.value):
         detail = f"the login of a registry is one line with  USER:PASSWORD, and the value for {host} is not"

@@ -58,7 +58,7 @@ async def mint(context: Context, request: MintRequest) -> MintedView:
 def _about_agent(context: Context, minted: MintedView) -> tuple[str, ...]:
     """Return a warning if a token's device would fetch an agent whose update is halted."""
     halts = () if minted.installer is None else tuple(map(str, context.services.node_updates.notes()))
-    return tuple(f"the agent that the line installs may be faulty: {halt}" for halt in halts)
+    return tuple(f"the agent that the join command installs may be faulty: {halt}" for halt in halts)
 
 
 async def _ceiling(context: Context, node: NodeRecord) -> Ceiling:

@@ -119,9 +119,8 @@ def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) ->
             replica = f" --replica {volume.replica}" if volume.replica else ""
             raise invalid_request(
                 f"{older} has an older copy of {name}, with which the replica might begin",
-                f"stratoswarm volume rm {name} --node {older}{replica}  destroys that first;"
-                f"  stratoswarm migrate {volume.workload} --to {older}{replica} --leave-volumes"
-                "  goes on with it",
+                f"stratoswarm volume rm {name} --node {older}{replica}  destroys that first;  stratoswarm"
+                f" migrate {volume.workload} --to {older}{replica} --leave-volumes  continues with it",
             )
 
 

@@ -106,7 +106,9 @@ class Relay:
         """Refuse what another page sends, and all but the files to those without a session."""
         host, origin = request.headers.get("Host"), request.headers.get("Origin")
         if host not in self._hosts or origin not in {None, f"http://{host}"}:
-            return web.Response(status=403, text="open the page at the address that stratoswarm ui printed\n")
+            return web.Response(
+                status=403, text="open the dashboard at the address that stratoswarm ui printed\n"
+            )
         is_socket = request.match_info.handler == self._stream and "Upgrade" in request.headers
         if (request.path.startswith("/v1/") or request.path in self._actions) and not is_socket:
             _, _, session = request.headers.get("Authorization", "").partition("Bearer ")
@@ -183,7 +185,7 @@ class Relay:
     @property
     def _ask(self) -> aiohttp.ClientSession:
         if self._asking is None:
-            raise error(Code.INTERNAL, detail="the page is not served yet")
+            raise error(Code.INTERNAL, detail="the dashboard is not served yet")
         return self._asking
 
 

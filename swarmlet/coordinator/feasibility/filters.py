@@ -65,7 +65,7 @@ _CPU = _Resource(
     "cpu",
     CPU_LIMIT,
     "--cpu",
-    "how many cores it has is not known",
+    "its number of CPU cores is unknown",
     lambda cores: f"{cores:g} core{'' if cores == 1 else 's'}",
     "{:g} of {:g} free",
 )
@@ -73,7 +73,7 @@ _MEMORY = _Resource(
     "memory",
     MEMORY_LIMIT,
     "--memory",
-    "how much memory it has is not known",
+    "its memory size is unknown",
     lambda megabytes: f"{megabytes:.10g} MB",
     "{:.0f} of {:.0f} MB free",
 )
@@ -90,7 +90,7 @@ def _state(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - ev
 
 def _availability(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
     if facts.availability is Availability.ACTIVE:
-        return "its provider takes it away" if facts.noticed else None
+        return "its cloud provider is reclaiming it" if facts.noticed else None
     action = "drained" if facts.availability is Availability.DRAINING else facts.availability
     return f"an administrator has {action} it"
 
@@ -99,8 +99,8 @@ def _interruption(demand: Demand, facts: NodeFacts) -> str | None:
     if not demand.lasting or facts.interruptible is False:
         return None
     if facts.interruptible is None:
-        return "its provider has yet to tell whether it may be taken away"
-    return "it may be taken away, and the volumes with it"
+        return "its cloud provider has not yet reported whether it is a spot instance"
+    return "its cloud provider may reclaim it, and its volumes would be lost"
 
 
 def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
@@ -125,7 +125,7 @@ def _guard(demand: Demand, facts: NodeFacts) -> str | None:
     """Refuse a container that must never run twice if it would survive a killed agent."""
     if not demand.kind.needs_engine or not demand.singleton or UNGUARDED not in facts.features:
         return None
-    return "its agent is a container itself, and if it were killed nothing would end this one in time"
+    return "its agent runs in a container, and could not stop this workload in time if the agent were killed"
 
 
 def _capability(demand: Demand, facts: NodeFacts) -> str | None:
@@ -139,7 +139,7 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
     if not facts.docker:
         return _not_allowed("docker", facts)
     if demand.root and not facts.root:
-        return "containers may not begin as root there: stratoswarm nodes grant NODE --allow root"
+        return "containers may not start as root there: stratoswarm nodes grant NODE --allow root"
     missing = next((right for right in demand.rights if right not in facts.rights), None)
     return None if missing is None else f"its owner does not allow {missing}"
 
@@ -151,7 +151,10 @@ def unused_engine_of(facts: NodeFacts) -> UnusedEngine | None:
 
 def _not_allowed(capability: str, facts: NodeFacts) -> str:
     if facts.forgotten:
-        return f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow {capability}"
+        return (
+            f"its permissions were lost in a cluster restore: stratoswarm nodes grant {facts.forgotten}"
+            f" --allow {capability}"
+        )
     return f"its token did not allow {capability}"
 
 
@@ -162,7 +165,7 @@ def _device(demand: Demand, facts: NodeFacts) -> str | None:
     lent = [(source, find_lent(facts.lent, source)) for source in sources]
     for name, device in lent:
         if device is None:
-            return f"its owner does not lend {name}: SWARM_DEVICES on the node lists what workloads may use"
+            return f"its owner does not share {name}: SWARM_DEVICES on the node lists what workloads may use"
     if not facts.device:
         return _not_allowed("device", facts)
     troubled = ((name, device.trouble) for name, device in lent if device and device.trouble)
@@ -188,18 +191,24 @@ def _folder(demand: Demand, facts: NodeFacts) -> str | None:
 def _gpu(facts: NodeFacts) -> NodeRefusal | None:
     """Return why a node has no graphics processors for workloads, whatever else runs there."""
     if not facts.capacity.gpus:
-        lacks = f"work cannot use its GPU: {facts.idle_gpus}" if facts.idle_gpus else "it has no GPU"
+        lacks = f"workloads cannot use its GPU: {facts.idle_gpus}" if facts.idle_gpus else "it has no GPU"
         return NodeRefusal("gpu", lacks)
     if facts.gpu:
         return None
-    forgotten = f"a backup forgot its token: stratoswarm nodes grant {facts.forgotten} --allow gpu"
+    forgotten = (
+        f"its permissions were lost in a cluster restore: stratoswarm nodes grant {facts.forgotten} --allow"
+        " gpu"
+    )
     return NodeRefusal("capability", forgotten if facts.forgotten else "its token did not allow gpu")
 
 
 def _image(demand: Demand, facts: NodeFacts) -> str | None:
     if runs_on(demand.platforms, facts.architecture):
         return None
-    why = f"the image is made for {', '.join(demand.platforms)}, and its processor is {facts.architecture}"
+    why = (
+        f"the image is built for {', '.join(demand.platforms)}, and the node's architecture is"
+        f" {facts.architecture}"
+    )
     own = facts.architecture or ""
     if own in WIDER and runs_on(demand.platforms, WIDER[own]):
         return f"{why} for containers: a 32-bit system needs an image for {PLATFORMS[own]}"
@@ -220,28 +229,28 @@ def _packages(demand: Demand, facts: NodeFacts) -> str | None:
     if not demand.packages and not facts.glibc:
         return "its agent sees no glibc, which the Python of this workload needs"
     interpreter_text = "its Python is not known" if facts.python is None else f"it has {words(facts.python)}"
-    return f"{interpreter_text}, for which no packages were brought: deploy the workload again"
+    return f"{interpreter_text}, for which no packages were uploaded: deploy the workload again"
 
 
 def _storage(demand: Demand, facts: NodeFacts) -> str | None:
     if facts.storage_gb is None or demand.files <= facts.storage_gb * 1e9:
         return None
-    lent = f"it lends {facts.storage_gb * 1000:g} MB of disk"
-    return f"the files for it take {demand.files / 1e6:.1f} MB, and {lent}"
+    lent = f"the node allows {facts.storage_gb * 1000:g} MB of disk"
+    return f"the workload's files need {demand.files / 1000000.0:.1f} MB, and {lent}"
 
 
 def _class(demand: Demand, facts: NodeFacts) -> str | None:
     wanted_class, node_class = demand.node_type, facts.node_class
     if wanted_class is None or wanted_class.lower() == node_class.lower():
         return None
-    return f"its class is {node_class}, wanted is {wanted_class}"
+    return f"its class is {node_class}, but the workload needs {wanted_class}"
 
 
 def _isolation(demand: Demand, facts: NodeFacts) -> str | None:
     """Refuse strict isolation where the kernel cannot enforce it; the engine isolates containers."""
     if not demand.strict or demand.kind.needs_engine or not facts.gaps:
         return None
-    return f"isolation is strict, and there nothing fully enforces: {', '.join(facts.gaps)}"
+    return f"isolation is strict, but the node cannot fully enforce: {', '.join(facts.gaps)}"
 
 
 # ---- free room
@@ -311,7 +320,7 @@ def barred(demand: Demand, facts: NodeFacts) -> NodeRefusal | None:
             return NodeRefusal(name, reason)
     if demand.published and facts.here:
         port = min(demand.published)
-        reason = f"the cluster itself publishes port {port} there: let the program have another"
+        reason = f"the cluster itself publishes port {port} there: make the program listen on another port"
         return NodeRefusal("port", reason)
     # Not in the table, to save a call for most workloads, which need no graphics processor.
     return _gpu(facts) if demand.resources.gpus else None

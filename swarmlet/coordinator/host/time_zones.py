@@ -51,7 +51,7 @@ def unknown(name: str, field: str = "timezone (--timezone)") -> tuple[str, str] 
     if not zones:
         missing = "this coordinator's machine has no list of time zones"
         return f"{problem}, and {missing}", "install its package tzdata, or leave the timezone out for UTC"
-    return f"{problem}, which is no time zone", f"--timezone {_closest_zone(name, zones)}"
+    return f"{problem}, which is not a time zone", f"--timezone {_closest_zone(name, zones)}"
 
 
 def scheduled(spec: WorkloadSpec, now_ms: int, since: int, asked: int = 0) -> WorkloadSpec:

@@ -174,7 +174,7 @@ class Timekeeper:
             return None
         clock_time, fallback = (
             instant(wall_ms // 1000),
-            f"the cluster goes on from that record, at {instant(recorded_ms // 1000)}",
+            f"the cluster continues from that record, at {instant(recorded_ms // 1000)}",
         )
         if verdict is Clocks.AHEAD:
             ahead = error(Code.CLOCK_AHEAD, at=clock_time, ahead=spoken_offset(wall_ms - recorded_ms))

@@ -152,7 +152,7 @@ class Authenticator:
                 f"a page of {request.headers['Origin'][:100]} sent it, and only the cluster's own page may"
             )
             hint = "a proxy has to take HTTPS from browsers, and pass on their header Host"
-            raise invalid_request(detail, f"open the page by https:// ({hint})")
+            raise invalid_request(detail, f"open the dashboard by https:// ({hint})")
         try:
             response: web.StreamResponse = await handler(request)
         except SwarmletError as failure:

@@ -225,5 +225,5 @@ class Objects:
                 return unserved_ports({number: why})
         deployed = (owner for owner in self._all_owners.by_key.values() if owner.rows)
         if places and not any(map(self._publishers.get, places)) and any(map(is_selected, deployed)):
-            return "its ports lead to no pod: check targetPort, or create the Service anew"
+            return "its ports lead to no pod: check targetPort, or create the Service again"
         return ""

@@ -77,7 +77,7 @@ async def revealed(
         }
         for key, view in zip(map(key_of, views), views, strict=True)
     }
-    why = "was not written through this API by version 0.3.0 or newer, and is never shown: write it anew"
+    why = "was not written through this API by version 0.3.0 or newer, and is never shown: write it again"
     try:
         await _record(context, [key for key, data in values.items() if set(data.values()) - {"", SEALED}])
     except SwarmletError as failure:

@@ -182,7 +182,7 @@ class Hub:
         if bound is None:
             key, why = (
                 "part:members gossip without the coordinator",
-                f"{address} is no address of this machine",
+                f"{address} is not an address of this machine",
             )
             self._notes = (Note(key, "members gossip without the coordinator", why),)
         else:

@@ -98,7 +98,7 @@ class ExpiredCertificates:
     def _notify(self, peer: Peer, now_ms: int) -> None:
         extra = {"node": self._cluster.nodes[peer.node_uid].name}
         logger.warning(
-            "a node's certificate has expired: it gets no new work until it has renewed it", extra=extra
+            "a node's certificate has expired: it gets no new workloads until it has renewed it", extra=extra
         )
         peer.mesh = None
         if peer.relay is not None:

@@ -172,7 +172,7 @@ class Streams:
         try:
             file = self._content.open(want.digest, want.offset)
         except FileNotFoundError:
-            peer.send(ContentNone(want.digest[:64], "nobody has brought it, or it was removed"))
+            peer.send(ContentNone(want.digest[:64], "nobody has uploaded it, or it was removed"))
             return
         try:
             async with self.open_stream(

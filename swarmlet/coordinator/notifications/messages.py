@@ -67,7 +67,9 @@ def closed(notice: Notice) -> Message:
 
 def trial(user: str) -> Message:
     """Return the message that tries a receiver."""
-    return _message("info", "This is a trial", [f"{user} sent it. The cluster's problems arrive here."])
+    return _message(
+        "info", "This is a test message", [f"{user} sent it. The cluster's problems arrive here."]
+    )
 
 
 def combined(messages: Sequence[Message]) -> Sequence[Message]:

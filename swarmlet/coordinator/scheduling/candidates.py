@@ -177,7 +177,7 @@ class Candidates:
         """Return why a given node cannot run a replica now; ``past_cordon`` for one that is not new there."""
         member = self._pool.find(node_uid)
         if member is None:
-            return NodeRefusal("state", "it is no member")
+            return NodeRefusal("state", "it is not a member of the cluster")
         _, group = member
         usage = self._usage.get(node_uid, group.usage)
         unmet, facts = self._unmet.get(node_uid), group.facts

@@ -186,7 +186,7 @@ def _refusal(cluster: ClusterState, demand: Demand, node: NodeRecord, usage: Usa
     """Return why a node cannot run a replica now."""
     facts = _facts(cluster, node)
     if facts is None:
-        return NodeRefusal("state", "it is no member")
+        return NodeRefusal("state", "it is not a member of the cluster")
     return barred(demand, facts) or crowded(demand, facts, usage)
 
 

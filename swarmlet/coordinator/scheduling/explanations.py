@@ -12,7 +12,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import PlacementView
 
 #: Replaces the reason that counts the absent nodes of the whole cluster.
-_SUSPENDED = "reassignment is suspended: too many nodes of the cluster went away together"
+_SUSPENDED = "reassignment is suspended: too many nodes of the cluster went offline together"
 
 
 class SectionPlanning:

@@ -124,8 +124,8 @@ def _enabled(facts: NodeFacts, feature: str) -> NodeFacts:
 
 
 _START_ENGINE = (
-    "start Docker or Podman on {name} (Podman: systemctl enable --now podman.socket); if one runs,"
-    "  swarmlet status  there says what keeps the agent from it"
+    "start Docker or Podman on {name} (Podman: systemctl enable --now podman.socket); if one runs,  swarmlet"
+    " status  there shows why the agent cannot use it"
 )
 _CURES = (
     _Cure(
@@ -156,7 +156,7 @@ _CURES = (
     ),
     _Cure(
         lambda facts: _enabled(facts, OPENS),
-        "add the port to SWARM_HOST_PORTS on {name}, and start its agent again",
+        "add the port to SWARM_HOST_PORTS on {name}, and restart its agent",
     ),
     _Cure(
         lambda facts: _enabled(facts, APART),
@@ -169,7 +169,7 @@ _CURES = (
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
     _Cure(
         lambda facts: facts._replace(interruptible=False),
-        f"add a node that stays, or take the risk: stratoswarm nodes label {{name}} {INTERRUPTIBLE}=false",
+        f"add a permanent node, or take the risk: stratoswarm nodes label {{name}} {INTERRUPTIBLE}=false",
     ),
 )
 
@@ -255,8 +255,8 @@ def _device_remedy(cluster: ClusterState, demand: Demand) -> str:
         for node in _nodes_meeting(cluster, demand, groups):
             allow = "" if facts.device else f"stratoswarm nodes grant {node.name} --allow device; "
             if missing:
-                return f"{allow}add {missing} to SWARM_DEVICES on {node.name}, and start its agent again"
-            return f"{allow}run  swarmlet doctor  on {node.name}, which says what helps"
+                return f"{allow}add {missing} to SWARM_DEVICES on {node.name}, and restart its agent"
+            return f"{allow}run  swarmlet doctor  on {node.name}, which suggests a fix"
     return ""
 
 
@@ -269,7 +269,7 @@ def _folder_remedy(cluster: ClusterState, demand: Demand) -> str:
         unusable = [one for one in demand.folders if not _would_fit(demand._replace(folders=(one,)), facts)]
         for node in _nodes_meeting(cluster, demand, groups) if unusable else ():
             if any(one.name in shared and shared[one.name].trouble for one in unusable):
-                return f"run  swarmlet doctor  on {node.name}, which says what helps"
+                return f"run  swarmlet doctor  on {node.name}, which suggests a fix"
             entries = (one.host_path or f"{one.name}=/PATH" for one in unusable)
             again = "  and then deploy again" if any(one.host_path for one in unusable) else ""
             return f"on {node.name}, run  {share_command(*dict.fromkeys(entries))}{again}"

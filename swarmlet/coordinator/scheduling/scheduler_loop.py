@@ -144,7 +144,7 @@ class SchedulerLoop:
             if self.suspended is not None:
                 continue
             back = tuple(going_back(self._cluster, self._clock.wall_ms()))
-            await self._move("replicas go back to nodes that are there again", back)
+            await self._move("replicas return to nodes that are back online", back)
             stuck = tuple(stranded(self._cluster, self._clock.wall_ms()))
             await self._move("replicas leave nodes that cannot start them", stuck)
             for node_uid in overload_relief.due(self._cluster.ailments, self._clock.boot()):
@@ -282,7 +282,7 @@ class SchedulerLoop:
         if before is None and self.suspended is not None:
             logger.error(self.suspended)
         elif before is not None and self.suspended is None:
-            logger.warning("reassignment goes on: enough nodes are back or were removed")
+            logger.warning("reassignment continues: enough nodes are back or were removed")
             self._cluster.mark_pending_dirty()
 
     def _remember(self, placements: Mapping[str, tuple[PlacementView, ...]]) -> None:

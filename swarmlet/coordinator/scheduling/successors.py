@@ -205,7 +205,7 @@ class _Room:
         refusal = self._refusal(own, record)
         if refusal is None or refusal.reason in self._nowhere:
             return _no_fit(self._nowhere)
-        return _no_fit(f"{own.name}, even without the old copy: {refusal.reason}")
+        return _no_fit(f"{own.name}, even without the old replica: {refusal.reason}")
 
     def _refusal(
         self, node: NodeRecord, record: AssignmentRecord, demand: Demand | None = None
@@ -213,7 +213,7 @@ class _Room:
         """Return why a node would refuse the new copy, or another ``demand``, once ``record`` has ended."""
         member = self._pool.find(node.node_uid)
         if member is None:
-            return NodeRefusal("state", "it is no member")
+            return NodeRefusal("state", "it is not a member of the cluster")
         usage = self._successors.usage_without(record, node.node_uid)
         return refuse(demand or self._demand, node, member[1].facts, usage)
 

@@ -249,7 +249,7 @@ def _on_nodes_away(current: Iterable[AssignmentRecord], nodes: Mapping[str, Node
     state = node.state.in_words
     if len(away) == 1:
         return f"replica {replica} is on {node.name}, which is {state}: {node.state_reason}"
-    return f"{len(away)} replicas are on nodes that are away: {node.name} is {state}, {node.state_reason}"
+    return f"{len(away)} replicas are on nodes that are offline: {node.name} is {state}, {node.state_reason}"
 
 
 def _exit_code(state: WorkloadState, current: list[AssignmentRecord]) -> int | None:

@@ -204,7 +204,7 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
                 raise
             detail = f"the coordinator has no room for the backup: {failure.fields['detail']}"
             raise invalid_request(
-                detail, "update the agent that lends the folder, which then needs none"
+                detail, "update the agent that shares the folder, which then needs none"
             ) from None
         finally:
             await asyncio.shield(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))

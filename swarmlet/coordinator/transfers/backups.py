@@ -53,8 +53,8 @@ def why_inexact(cluster: ClusterState, node: NodeRecord) -> str:
     if EXACT_COPIES in cluster.features.get(node.node_uid, ()):
         return ""
     return (
-        f"the agent on {node.name} is too old to copy extended attributes, access lists and holes, and cuts"
-        " times to seconds"
+        f"the agent on {node.name} is too old to copy extended attributes, ACLs and sparse files, and rounds"
+        " timestamps to seconds"
     )
 
 
@@ -148,7 +148,7 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
             raise error(
                 Code.NODE_UNREACHABLE,
                 node=node.name,
-                detail="it has volumes to back up, and is not connected",
+                detail="it is offline, so its volumes cannot be backed up",
             )
         if reason := why_unreachable(cluster, node):
             raise error(Code.TRANSFER_FAILED, detail=reason)
@@ -201,7 +201,7 @@ def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord
 
 def _not_lent(folder: str, name: str) -> tuple[str, str]:
     """Return that no node lends a folder, or not the one with this ``name``, and how to lend it."""
-    who = f"{name} does not lend" if name else "no node lends"
+    who = f"{name} does not share" if name else "no node shares"
     return (
         f"{who} a folder named {folder}",
         f"on the node that is to keep the backups, run  swarmlet share {folder}=/PATH",
@@ -219,7 +219,7 @@ def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | Non
         elif len(lenders) > 1:
             hint = f"write  node: {lenders[0]}  beside the folder"
             warnings.append(
-                f"{few(lenders, 5)} all lend {folder}, so the scheduled backups will fail: {hint}"
+                f"{few(lenders, 5)} all share {folder}, so the scheduled backups will fail: {hint}"
             )
     return tuple(warnings)
 
@@ -239,7 +239,7 @@ def lender_of(
     if len(lenders) > 1:
         names = few(sorted(node.name for node in lenders), 5)
         best = min(lenders, key=lambda node: node.state is not NodeState.READY)
-        raise invalid_request(f"{names} all lend {request.folder}", f"name one:  --node {best.name}")
+        raise invalid_request(f"{names} all share {request.folder}", f"name one:  --node {best.name}")
     if reason := why_unreachable(cluster, lenders[0]):
         raise error(Code.TRANSFER_FAILED, detail=reason)
     return lenders[0]

@@ -52,9 +52,7 @@ class Description:
             try:
                 file = os.fdopen(self._content.open(digest, 0), "rb")
             except OSError:
-                detail = (
-                    f"the coordinator has lost a file of the application ({digest[:12]}); deploy it again"
-                )
+                detail = f"the coordinator has lost a file of the app ({digest[:12]}); deploy it again"
                 raise error(Code.TRANSFER_FAILED, detail=detail) from None
             with file:
                 size = os.fstat(file.fileno()).st_size

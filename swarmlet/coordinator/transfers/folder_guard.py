@@ -40,9 +40,7 @@ async def reserve_folder(steps: Steps, application: str, folder: str) -> None:
     """
     if reader := limited_reader(steps.cluster, folder):
         name, user = shown_name(steps.cluster, reader[0].spec), reader[1]
-        detail = (
-            f"{user}, who may use only a part of the cluster, could read backups in {folder} through {name}"
-        )
+        detail = f"{user}, a restricted user, could read backups in {folder} through {name}"
         raise invalid_request(detail, f"choose another folder, or  stratoswarm stop {name}")
     if folder not in await steps.store.read(backup_records.folders):
         await steps.state_writer.apply(

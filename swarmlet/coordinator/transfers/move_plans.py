@@ -130,7 +130,7 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
     if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
         return target
     volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"
-    hint = f"it moves with its data once this is mended: {reason}"
+    hint = f"it moves with its data once this is fixed: {reason}"
     if unit.source.state is NodeState.DOWN:
         hint = f"{unit.source.name} is down: {start_or_recover(unit.source.name)}"
     raise error(Code.VOLUME_LEFT_BEHIND, node=unit.source.name, volumes=volumes, hint=hint)
@@ -143,7 +143,7 @@ def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     for record in cluster.live_on(unit.source.node_uid):
         spec = cluster.workloads[record.workload_id].spec
         if spec.one_off and (spec.one_off.app in apps or spec.one_off.of in names):
-            return f"a command still uses its volumes; wait for its end, or  stratoswarm stop {spec.name}"
+            return f"a command still uses its volumes; wait until it exits, or  stratoswarm stop {spec.name}"
     if reason := why_split(cluster, {row.workload_id: row for row, _ in unit.members}.values()):
         return reason
     # Before any advice to remove earlier data: it may be the only copy that is left.

@@ -212,8 +212,8 @@ class Move:
         is_together = any(row.spec.together for row, _ in self._unit.members)
         way_back = f"nodes rm {self._target.name}" if is_together else f"migrate {name} --to {source}"
         return (
-            f"{name} begins there when it is back; if it is gone for good, {source} goes on with its earlier "
-            f"data after  stratoswarm {way_back} --leave-volumes"
+            f"{name} starts there when it is back; if it is gone permanently, {source} continues with its"
+            f" earlier data after  stratoswarm {way_back} --leave-volumes"
         )
 
     def _refuse_if_elsewhere(self, epochs: Mapping[Replica, int]) -> None:

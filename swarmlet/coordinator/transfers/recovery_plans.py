@@ -43,7 +43,7 @@ def why_unusable(app: AppOnNode, summary: Summary) -> str:
         SwarmletError: Its description cannot be read.
     """
     if summary.manifest.name != app.application.name:
-        return f"{summary.file} has another application"
+        return f"{summary.file} has another app"
     lacking = app.volumes.keys() - {tree.name for tree in read_description(summary).volumes}
     return f"{summary.file} lacks {few(sorted(map(short_name, lacking)), 3)}" if lacking else ""
 
@@ -120,7 +120,7 @@ def extent(
         earlier = (
             one for one in described.deployment.workloads if images.get(one.name, one.image) != one.image
         )
-        return (), tuple(f"{one.name} goes back to the image {one.image}" for one in earlier)
+        return (), tuple(f"{one.name} rolls back to the image {one.image}" for one in earlier)
     note = (
         f"{few(staying, 3)} is newer than the restored data, and stays; to restore all afterwards:"
         f"  stratoswarm volume restore {summary.file} --folder {folder} --replace"
@@ -139,5 +139,5 @@ def outcome(lost: NodeRecord, views: Sequence[RecoveryView]) -> str:
     names = {word: [view.app for view in views if view.state is state] for state, word in words.items()}
     return (
         "; ".join(f"{word} {few(apps, 5)}" for word, apps in names.items() if apps)
-        or f"no application waits for {lost.name}"
+        or f"no app waits for {lost.name}"
     )

@@ -208,7 +208,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
     if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
         if failure.interrupted:
             return _interrupted(step, failure.reason)
-        return replace(step, stage=Stage.FAILED, reason=f"it went back to {node.version}: {failure.reason}")
+        return replace(step, stage=Stage.FAILED, reason=f"it rolled back to {node.version}: {failure.reason}")
     if step.stage is Stage.UPDATED:
         return None
     if node.connected_s is not None:
@@ -233,8 +233,8 @@ def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
 def _interrupted(step: Step, reason: str) -> Step:
     count = step.interruptions + 1
     if count >= MOST_INTERRUPTIONS:
-        reason = f"its trial was interrupted {count} times: {reason}"
+        reason = f"its probation was interrupted {count} times: {reason}"
         return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
     return replace(
-        step, stage=Stage.AGAIN, interruptions=count, reason=f"its trial was interrupted: {reason}"
+        step, stage=Stage.AGAIN, interruptions=count, reason=f"its probation was interrupted: {reason}"
     )

@@ -25,7 +25,7 @@ def ephemeral_notes(
             yield note
     if names := sorted(node.name for node in down if node.profile.volumes):
         summary = "ephemeral nodes are down and stay because they have volumes"
-        step = f"start them, or give their data up:  stratoswarm nodes rm {names[0]} --leave-volumes"
+        step = f"start them, or discard their data:  stratoswarm nodes rm {names[0]} --leave-volumes"
         yield Note("ephemeral-volumes", summary, few(names, _SHOWN), step)
 
 

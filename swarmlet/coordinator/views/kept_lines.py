@@ -31,7 +31,7 @@ def not_here_yet(
     }
     nodes = (cluster.nodes[uid] for uid in live if uid in cluster.nodes)
     names = sorted(node.name for node in nodes if node.state not in HEARD_OF)
-    verb = "is away" if len(names) == 1 else "are away"
+    verb = "is offline" if len(names) == 1 else "are offline"
     if not names:
         connected = (cluster.nodes[uid] for uid in silent if uid in cluster.nodes)
         names = sorted(node.name for node in connected if node.state in HEARD_OF)

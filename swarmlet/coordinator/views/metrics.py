@@ -123,7 +123,7 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
         ("cpu_cores", "Cores that those ask for", tally.unplaced_cores),
         ("memory_bytes", "Memory that those ask for", tally.unplaced_bytes),
     ):
-        meant = f"{meaning}, by what they wait for: room, a node that is away, or a change."
+        meant = f"{meaning}, by what they wait for: room, a node that is offline, or a change."
         yield _labelled(f"stratoswarm_waiting_{name}", meant, amounts, "waits_for")
     zeros = {state.value: 0 for state in WorkloadState}
     yield _labelled("stratoswarm_workloads", "Workloads by state.", zeros | view.workloads)
@@ -150,7 +150,7 @@ def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
     yield "stratoswarm_nodes_interrupted", "Ready nodes with a notice of interruption.", tally.interrupted
     yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
     suspended = view.reassignment_suspended is not None
-    yield "stratoswarm_reassignment_suspended", "1 while most nodes are away and no work moves.", suspended
+    yield "stratoswarm_reassignment_suspended", "1 while most nodes are offline and no work moves.", suspended
     yield "stratoswarm_pairing", "1 while devices without a token may ask to be approved.", view.pairing
     yield "stratoswarm_pairings_waiting", "Devices that wait to be approved.", snapshot.waiting
     meaning = "What the coordinator says is unusual now; see cluster status."

@@ -34,8 +34,8 @@ from swarmlet.model.workload import ends_by_itself
 
 #: The most entries of each list.
 _MOST: Final = 100
-_BORDER: Final = "a limited person may enter one of the two, and does not see the other"
-_SURPLUS: Final = f"an application has at most {MOST_TARGETS} service addresses"
+_BORDER: Final = "a restricted user has access to one of the two workloads, but not to the other"
+_SURPLUS: Final = f"an app has at most {MOST_TARGETS} service addresses"
 
 
 def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
@@ -60,7 +60,9 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
     own = [missed for missed in visible if missed.row.workload_id == row.workload_id]
     reaches += (_missed(cluster, missed) for missed in visible if missed.row.workload_id != row.workload_id)
     reaches += islice(_ended(cluster, row), _MOST) if finds_names(row.spec) else ()
-    lost = (f"others do not find it as {missed.name}: {_missed(cluster, missed).why}" for missed in own)
+    lost = (
+        f"other services cannot reach it as {missed.name}: {_missed(cluster, missed).why}" for missed in own
+    )
     callers = [one for one in sorted(directory.callers.get(row.workload_id, ())) if cluster.names.of_app(one)]
     reports = _current_reports(cluster, network, row)
     opened = ((cluster.called(uid), report.opened) for uid, report in reports.items() if report.opened)
@@ -134,7 +136,7 @@ def reached(cluster: ClusterState, network: NetworkState, target: Target) -> Rea
 def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tuple[ReachView, _Outcome]:
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
     if target.external:
-        why = f"it leads to {target.external}, and from there to no pod, or in a loop"
+        why = f"it points to {target.external}, which leads to no pod or forms a loop"
         return view(why=why if target.leads_inward else "", external=target.external), _Outcome.OTHER
     whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()
     for backend in target.backends:
@@ -156,7 +158,7 @@ def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tu
         why = f"it listens at port {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
         outcome = _Outcome.WRONG_PORT
     elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
-        why = "the agents of its nodes are too old for names"
+        why = "the agents of its nodes are too old for service names"
     elif target.row.spec.kind.needs_engine:
         why = "it listens on no TCP port, or on 127.0.0.1 alone"
     else:
@@ -210,7 +212,7 @@ def _problems(
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
         texts = reports[node_uid].problems if node_uid in reports else ()
         if is_member and NETWORK not in cluster.features.get(node_uid, (NETWORK,)):
-            texts = ("no names lead to or from other nodes: the agent is too old",)
+            texts = ("service names do not work across nodes: the agent is too old",)
         for text in texts:
             nodes[text].append(cluster.called(node_uid))
     for text, names in sorted(nodes.items()):

@@ -32,7 +32,7 @@ _LOW_DATA = f"in low-data mode its loss is noticed later, after {LEASE_MS // 60_
 #: The next step for a node that is not ready.
 _NEXT_STEP = {
     NodeState.JOINED: "on the node run  swarmlet run",
-    NodeState.SUSPECT: "wait: its work stays there until it is back or counts as down",
+    NodeState.SUSPECT: "wait: its workloads stay there until it is back or counts as down",
     NodeState.DOWN: "check its power and network; on the node run  swarmlet status",
     NodeState.LEFT: "to get it back, join the device again with a new token",
     NodeState.REVOKED: "to get it back, run  swarmlet leave  on the device, then join it with a new token",
@@ -195,8 +195,8 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
 
 
 _FIND_THE_COPY = (
-    "find the copy of its data directory and end it; if that may be a thief's: stratoswarm nodes rm {name},"
-    " and join again"
+    "find the copy of its data directory and stop its agent; if the copy may be stolen: stratoswarm nodes rm"
+    " {name}, and join again"
 )
 
 
@@ -220,11 +220,13 @@ def _next_step(node: NodeRecord, now_ms: int, ailments: tuple[str, ...]) -> str:
     if node.replaced_by is not None:
         return "none: the same device joined again as another node"
     if node.state in {NodeState.SUSPECT, NodeState.DOWN} and now_ms - counts_from_ms(node) > GRACE_MS:
-        return f"it was away for too long to come back by itself: stratoswarm nodes readmit {node.name}"
+        return (
+            f"it was offline for too long to reconnect automatically: stratoswarm nodes readmit {node.name}"
+        )
     if node.state is not NodeState.READY:
         return (node.state is NodeState.DOWN and _step_in_cloud(node)) or _NEXT_STEP[node.state]
     if node.availability is not Availability.ACTIVE:
-        return f"to give it work again: stratoswarm nodes uncordon {node.name}"
+        return f"to allow new workloads on it: stratoswarm nodes uncordon {node.name}"
     if not is_ill(ailments):
         return ""
     return f"{advice(ailments)}; on the node  swarmlet health  shows more".lstrip("; ")

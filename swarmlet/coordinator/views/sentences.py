@@ -38,14 +38,14 @@ _WORDS: Final = {
     "set-secret": "set the secret {name}",
     "remove-secret": "removed the secret {name}",
     "read-secrets": "read the Secrets {name}",
-    "plan-assignments": "moved a replica to a device that suits it better",
+    "plan-assignments": "moved a replica to a node that suits it better",
     "remove-principal": "removed {name} with all tokens",
     "revoke-credential": "revoked a token of {name}",
     "put-coordinator": "added the coordinator {name}",
     "drop-coordinator": "removed a coordinator",
     "give-vote": "let {node} vote",
     "take-vote": "took the vote from a device",
-    "set-receiver": "set {name} ({service}) to be told of problems",
+    "set-receiver": "set {name} ({service}) to be notified of problems",
     "remove-receiver": "removed the receiver {name}",
     "update-coordinator": "gave a coordinator the version {version}",
     "start-node-update": "began to update devices to {version}",
@@ -54,7 +54,7 @@ _WORDS: Final = {
 }
 _AVAILABILITY: Final = {
     "active": "gave {} work again",
-    "cordoned": "kept new work off {}",
+    "cordoned": "kept new workloads off {}",
     "draining": "moved the work of {} away",
 }
 _COPIES: Final = {"volume backup": "backed {} up", "volume restore": "restored {}", "migrate": "moved {}"}
@@ -84,7 +84,7 @@ def _deployment(command: work_commands.Deploy, names: Names, versions: Versions)
         return f"removed {command.app or names(command.stop[-1])}."
     made = [(asked, versions.get((asked.workload_id, command.at_ms))) for asked in command.update]
     if earlier := _rollback(command, made[0][1] if made else None):
-        words = f"took {command.update[0].spec.own_name} back to version {earlier}."
+        words = f"rolled {command.update[0].spec.own_name} back to version {earlier}."
     elif made and all(asked.at_once and version and version.changes == () for asked, version in made):
         words = f"restarted {few([asked.spec.own_name for asked, _ in made], _NAMED)}."
     else:
@@ -123,7 +123,7 @@ def _parts(command: work_commands.Deploy, names: Names, versions: Versions) -> I
         if changes is None:
             yield f"{name} gets a new version" + (f" ({asked.spec.image})" if asked.spec.image else "")
         else:
-            yield f"{name} changes {', '.join(changes)}" if changes else f"{name} starts anew"
+            yield f"{name} changes {', '.join(changes)}" if changes else f"{name} restarts"
     for steer in command.steer:
         count = "" if steer.rollout.count is None else f" with {_replicas(steer.rollout.count)}"
         yield f"{names(steer.workload_id)} runs version {steer.version}{count}"

@@ -40,8 +40,8 @@ from swarmlet.model.workload import OnPartition, WorkloadSpec
 
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
 _NOT_KEPT = (
-    "why it was placed there is not known any more: the scores of decisions are kept in memory, since the"
-    " coordinator's last start and for the newest 1000 workloads"
+    "the reason for this placement is no longer known: the coordinator keeps scores only until it restarts,"
+    " and only for the newest 1000 workloads"
 )
 _EVERYWHERE = "it has one replica on every node that fits (--global, mode: daemon), so no nodes were compared"
 
@@ -251,7 +251,7 @@ def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> Assignm
         since_ms=record.state_since_ms,
         reason=record.reason
         if node is None or is_current
-        else f"last heard of before the node was {node.state.in_words}",
+        else f"last reported before the node was {node.state.in_words}",
         exit_code=record.exit_code,
         restarts=record.restarts,
         stop=record.stop,

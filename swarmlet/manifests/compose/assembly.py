@@ -149,7 +149,7 @@ class _Reader:
                 raise ValueError(f"{path[:80]} is on another machine: copy it here and name the copy")  # noqa: TRY301
             root, faults = self._disk.read(path)
             if "workloads" in parts_of(root) or not isinstance(root.content, dict):
-                raise ValueError(f"{path} is no Compose file")  # noqa: TRY301
+                raise ValueError(f"{path} is not a Compose file")  # noqa: TRY301
         except FaultyError as fault:
             self._faults.append(fault.fault)
         except ValueError as fault:

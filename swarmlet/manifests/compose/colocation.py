@@ -22,7 +22,7 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
-        text = "is false, so the services spread over nodes, where their names lead to TCP ports alone"
+        text = "is false, so the services spread over nodes, where their names work only for TCP ports"
         lost.append(choice.fault(text))
         return True
     networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
@@ -36,9 +36,9 @@ def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
     for service in services.values():
         for place in service.after.values():
             if text_of(place) != "started":
-                yield place.fault("it begins at once, and is started again until what it needs answers")
+                yield place.fault("the service starts at once, and restarts until its dependencies answer")
         if service.network_of is not None:
-            yield service.network_of.fault("is not kept: services on several nodes share no network")
+            yield service.network_of.fault("is ignored: services on several nodes share no network")
 
 
 def connected(

@@ -86,7 +86,9 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
         raise ValueError(f"the file {name} cannot be read: {(fault.strerror or '').lower()}") from None
     if unset:
         names = few([f"${name}" for name in sorted(unset)], _NAMED)
-        notice = f"has nothing for {names}, which is not set:  single quotation marks keep a $ as it is"
+        notice = (
+            f"uses an empty value for {names}, which is not set:  single quotation marks keep a $ as it is"
+        )
         notices.append(Fault(1, PurePath(path).name, notice))
     if re.search(_ESCAPED_VARIABLE, text):
         notices.append(Fault(1, PurePath(path).name, Difference.DOLLAR.text))

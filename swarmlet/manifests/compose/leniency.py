@@ -30,7 +30,7 @@ def leave_out(root: Value, faults: Iterable[Fault]) -> tuple[Value, list[Fault]]
     def without(value: Value, key: str) -> Value | None:
         reason = reasons.get((value.line, value.path))
         if reason and (key in _KEYS or value.path.endswith(_INNER)):
-            notices.append(Fault(value.line, value.path, f"is not kept: {reason}"))
+            notices.append(Fault(value.line, value.path, f"is ignored: {reason}"))
             inner(value, key)  # a value in it may have a fault of its own
             return None
         return inner(value, key)

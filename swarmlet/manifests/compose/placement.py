@@ -105,7 +105,9 @@ class Placement(Fields):
             parts = parts_of(entry)
             kinds, driver = items_of(parts.get("capabilities")), text_of(parts.get("driver"))
             if kinds and "gpu" not in map(text_of, kinds) and driver != "nvidia":
-                self._refuse(entry, "GPUs alone can be reserved;  devices  of the service names others")
+                self._refuse(
+                    entry, "only GPUs can be reserved; list other devices under the service's  devices"
+                )
                 continue
             device_ids = items_of(parts.get("device_ids"))
             # Without a number all are meant.

@@ -200,10 +200,12 @@ class Project:
         self.unlent = [*self._unlent(converted.root)]
         if self.unlent:
             paths = few([fault.text for fault in self.unlent], _NAMED)
-            several = f"and others are lent by no node ({paths}):  --without devices  leaves them out"
-            notice = several if self.unlent[1:] else "is lent by no node:  --without devices  leaves it out"
+            several = f"and others are not shared by any node ({paths}):  --without devices  leaves them out"
+            notice = (
+                several if self.unlent[1:] else "is not shared by any node:  --without devices  leaves it out"
+            )
             entries = entries_for(dict.fromkeys(fault.text for fault in self.unlent[:_NAMED]))
-            notice += f". To lend, add {entries} to SWARM_DEVICES on {self._node}, and start its agent again"
+            notice += f". To share, add {entries} to SWARM_DEVICES on {self._node}, and restart its agent"
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
 

@@ -44,10 +44,10 @@ from swarmlet.model.spec import (
 )
 from swarmlet.model.workload import MOST_PORTS
 
-_NO_DEVICE: Final = "it has to be below /dev, or named as its owner lends it:  devices: [zigbee]"
+_NO_DEVICE: Final = "it has to be below /dev, or named as its owner shares it:  devices: [zigbee]"
 #: What a container would share with its device, by the key that asks for it.
 _OF_HOST: Final = {
-    "cgroup": "control groups", "ipc": "IPC namespace", "pid": "processes", "userns_mode": "users",
+    "cgroup": "cgroups", "ipc": "IPC namespace", "pid": "processes", "userns_mode": "users",
     "uts": "host name",
 }  # fmt: skip
 #: Capabilities that an owner may allow for a container's own network.
@@ -58,7 +58,7 @@ _SPARE: Final = {
     "SYS_MODULE": Difference.MODULES,
     "SYS_TIME": Difference.CLOCK,
 }
-_NO_SETTING: Final = "this setting of the kernel belongs to the device's owner: most programs run without it"
+_NO_SETTING: Final = "this setting of the kernel belongs to the node's owner: most programs run without it"
 #: Keys of a service that would make it more than work may be, or less than it needs.
 _REFUSED: Final[Mapping[str, str]] = {
     "device_cgroup_rules": "it asks for whole classes of devices: most programs need only their  devices",
@@ -204,15 +204,15 @@ class Service(Placement):
         self.proxied = items_of(keys.get("x-proxy_protocol") or keys.get("x-proxy-protocol"))
         why = ""
         if text_of(self._fields.get("network")) == "host":
-            why = "with the host's network it has all ports of its device"
+            why = "with the host's network it has all ports of its node"
         elif text_of(self._fields.get("network")) == "none":
             why = "it has no network"
         elif networks and all(map(compose_networks.is_internal, networks)):
-            why = "its networks are internal, and Docker publishes nothing of those"
+            why = "its networks are internal, and Docker publishes no ports on internal networks"
         if why:
             self.free_ports.clear()
             if ports := self._fields.pop("ports", None):
-                self._lost.append(ports.fault(f"is not kept: {why}"))
+                self._lost.append(ports.fault(f"is ignored: {why}"))
         elif address := compose_networks.binding_address(networks):
             self.free_ports[:] = at_address(self.free_ports, address)
             if ports := self._fields.get("ports"):

@@ -217,7 +217,7 @@ def _workload(
     if build := fields.pop("build", None):
         image = "" if fields["image"].path == build.path else text_of(fields["image"])
         lost = [] if image else context.lost
-        recipe = build_of(build, context.variables, lambda entry: lost.append(entry.fault("is not kept")))
+        recipe = build_of(build, context.variables, lambda entry: lost.append(entry.fault("is ignored")))
         builds[to_node_name(name) or name] = recipe._replace(image=image)
     elif not text_of(fields.get("image")):
         written = text_of(parts_of(service).get("image"))
@@ -257,7 +257,7 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
 def _with_project(app: Value, variables: Mapping[str, str], lost: list[Fault]) -> Mapping[str, str]:
     """Return the variables with that of Compose for the name of the application."""
     if variables.get(_PROJECT, text_of(app)) != text_of(app):
-        lost.append(app.fault(f"names the application, and {_PROJECT} does not: leave one of them out"))
+        lost.append(app.fault(f"names the app, and {_PROJECT} does not: leave one of them out"))
     return {_PROJECT: text_of(app), **variables}
 
 

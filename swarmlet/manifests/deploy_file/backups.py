@@ -56,4 +56,4 @@ def disagreements(workloads: Iterable[WorkloadFields]) -> Iterator[tuple[str, st
             own, other = getattr(workload.backup, field), getattr(policy, field)
             if own != other:
                 detail = f"backup.{field} is {own!r}, and that of {name} is {other!r}"
-                yield workload.name, field, f"{detail}: an application has one backup"
+                yield workload.name, field, f"{detail}: an app has one backup"

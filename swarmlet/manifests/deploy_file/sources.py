@@ -155,7 +155,7 @@ def _file(entry: Value, target: str, local_files: FileSource, faults: list[Fault
     parts: Mapping[str, Value] = entry.content if isinstance(entry.content, dict) else {}
     file, content = (parts[name].content if name in parts else None for name in ("file", "content"))
     if parts.keys() - _PARTS - _MOUNTED or isinstance(file, str) == isinstance(content, str):
-        faults.append(entry.fault(f"it has to be a file or a text: {_SHAPES}"))
+        faults.append(entry.fault(f"it has to be a file or a string: {_SHAPES}"))
         return None
     request = (
         local_files.path(file, target) if isinstance(file, str) else local_files.text(str(content), target)

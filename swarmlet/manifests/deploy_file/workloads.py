@@ -311,7 +311,7 @@ def count_workloads(workloads: Iterable[Value], budget: Budget, lists: Iterable[
 
 def too_many(count: int) -> str:
     """Return why one file cannot have that many workloads; empty if it can."""
-    problem = f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several applications"
+    problem = f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several apps"
     return problem if count > MOST_WORKLOADS else ""
 
 

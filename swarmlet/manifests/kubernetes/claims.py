@@ -80,7 +80,7 @@ class Claims:
         if earlier := self._earlier(claim, sub_path):
             return (
                 f"each subPath is {APART}, and what earlier pods wrote to the claim is in {min(earlier)}:"
-                " mount the same folder as they did, or give the claim another name to begin empty"
+                " mount the same folder as they did, or give the claim another name to start empty"
             )
         return ""
 

@@ -175,10 +175,14 @@ def _check_names(key: Key, top: Part) -> None:
     if not key.name and metadata.at("generateName"):
         metadata.at("generateName").refuse("the cluster makes up no names: write  name")
     elif metadata.at("name").required() and not _NAME.match(key.name):
-        metadata.at("name").refuse(f"{key.name[:40]!r} is no name: it may have a-z, digits and inner . -")
+        metadata.at("name").refuse(
+            f"{key.name[:40]!r} is not a valid name: it may have a-z, digits and inner . -"
+        )
     if key.namespace and not is_node_name(key.namespace):
         place = metadata.at("name" if key.kind == "Namespace" else "namespace")
-        place.refuse(f"{key.namespace[:40]!r} is no namespace: it may have a-z, digits and inner hyphens")
+        place.refuse(
+            f"{key.namespace[:40]!r} is not a valid namespace: it may have a-z, digits and inner hyphens"
+        )
     metadata.check_known(tables.METADATA)
     metadata.at("annotations", tables.TOGETHER).flag()
 

@@ -57,7 +57,7 @@ def _of_deadlines(pod: Pod) -> None:
                 "  and all tasks in parallel"
             )
         if own:
-            own.warn("is left out: that of the Job counts")
+            own.warn("is left out: the Job's value applies")
 
 
 def _of_node(spec: Part) -> None:

@@ -97,7 +97,7 @@ class Draft:
             return "until the coordinator and all agents are of 0.3.0"
         if present is not None:
             if self.pod.key not in options.renewed:
-                return "as it was deployed, until you change the pod with kubectl or create it anew"
+                return "as it was deployed, until you change the pod with kubectl or create it again"
             origin.warn(f"from this change on {news}")
         return ""
 

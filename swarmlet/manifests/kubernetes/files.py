@@ -69,7 +69,7 @@ class Objects:
             for item in items_of(top["items"]):
                 self._add(item)
         elif not kind or not text_of(top.get("apiVersion")):
-            self.faults.append(value.fault("this is no object of Kubernetes: it lacks apiVersion or kind"))
+            self.faults.append(value.fault("this is not a Kubernetes object: it lacks apiVersion or kind"))
         elif text_of(top["apiVersion"]).startswith("kustomize.config.k8s.io/"):
             self.faults.append(top["kind"].fault(_KUSTOMIZATION))
         else:

@@ -116,7 +116,7 @@ def _visitors(entry: Part, earlier: tuple[str, ...]) -> tuple[str, ...]:
     if not 0 < len(visitors) <= _MOST_VISITORS:
         entry.refuse(f"it may have 1 to {_MOST_VISITORS} addresses or networks, with commas between them")
     elif wrong := next((text for text in visitors if not is_network(text)), ""):
-        entry.refuse(f"{wrong[:45]!r} is no IP address or network: write 192.168.0.0/16")
+        entry.refuse(f"{wrong[:45]!r} is not an IP address or network: write 192.168.0.0/16")
     elif earlier and set(earlier) != set(visitors):
         entry.refuse("another annotation lists other visitors: keep one of them")
     return visitors

@@ -231,7 +231,9 @@ def _empty_dir(mount: _Mount) -> None:
     elif len(users) > 1:
         _lasting_volume(mount, "since several containers share it")
     elif steps and users == {first}:
-        mount.source.warn("lies on disk, and is emptied at each restart, when the init containers run again")
+        mount.source.warn(
+            "is stored on disk, and is emptied at each restart, when the init containers run again"
+        )
         _scratch(mount)
     else:
         _own_empty_dir(mount)

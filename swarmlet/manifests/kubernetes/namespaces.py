@@ -264,7 +264,7 @@ class Namespace:
             if holder := self.holder_of(service, port):
                 port.at("port").warn(
                     f"is pending, since {holder} has this port of the coordinator: choose another, or create"
-                    " the Service anew once it is free"
+                    " the Service again once it is free"
                 )
             if pods and not reason:
                 self._check_target(service, port, pods)

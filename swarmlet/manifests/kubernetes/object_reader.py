@@ -204,7 +204,7 @@ class Part(NamedTuple):
         text = self.text("0")
         match = _QUANTITY.match(text)
         if match is None or (match[3] or "") not in _UNITS:
-            self.refuse(f"{text[:40]!r} is no amount such as 500m, 2 or 256Mi")
+            self.refuse(f"{text[:40]!r} is not an amount such as 500m, 2 or 256Mi")
             return 0
         return float(match[1]) * 10.0 ** int(match[2] or 0) * _UNITS[match[3] or ""]
 

@@ -163,7 +163,7 @@ def _why_one_copy(drafts: list[Draft], present: WorkloadSpec | None) -> str:
         return "callers by UDP keep its address"
     # ``32b09f17`` kept the volumes that its images declare, which a copy with another number would lack.
     if present and present.together and present.update.order is Order.AUTO:
-        return "it was deployed so: delete it, and create it anew"
+        return "it was deployed so: delete it, and create it again"
     return ""
 
 

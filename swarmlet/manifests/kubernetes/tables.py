@@ -38,7 +38,7 @@ class KindRow(NamedTuple):
 
 _NO_API: Final = _warned("workloads have no account, and no API of Kubernetes to ask")
 _NO_GATEWAY: Final = _refused("the Gateway API is not read: write an Ingress for these hosts and paths")
-_ON_NODES: Final = _warned("a volume lies on the disk of its node, and begins empty")
+_ON_NODES: Final = _warned("a volume is stored on the disk of its node, and starts empty")
 _NO_QUOTA: Final = _warned("the owner of each device sets its limits")
 _RBAC: Final = "rbac.authorization.k8s.io"
 
@@ -55,7 +55,7 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "ConfigMap": KindRow("", _kept("variables and files of the workloads that use it")),
     "Secret": KindRow("", _kept("a secret `NAMESPACE.NAME.KEY` of the cluster for each key")),
     "PersistentVolumeClaim": KindRow("", _kept("a volume of the workloads that mount it")),
-    "Namespace": KindRow("", _kept("the name of an application")),
+    "Namespace": KindRow("", _kept("the name of an app")),
     "ServiceAccount": KindRow("", _NO_API),
     "Role": KindRow(_RBAC, _NO_API),
     "RoleBinding": KindRow(_RBAC, _NO_API),
@@ -246,13 +246,13 @@ PROBE: Final[Mapping[str, Row]] = {
         "failures do not count for so long, but a success does: readiness gets a warning"
     ),
     "successThreshold": _warned("one success is enough", "1"),
-    "terminationGracePeriodSeconds": _warned("that of the pod counts"),
+    "terminationGracePeriodSeconds": _warned("the pod's value applies"),
     **_silent("exec httpGet tcpSocket grpc periodSeconds timeoutSeconds failureThreshold"),
 }
 
 _OF_ENGINE: Final = _warned("the defaults of the node's engine hold", "RuntimeDefault", "Default")
 SECURITY: Final[Mapping[str, Row]] = {
-    "runAsUser": _kept("`user`; root needs a device whose owner allows it"),
+    "runAsUser": _kept("`user`; root needs a node whose owner allows it"),
     "runAsGroup": _kept("the group of `user`"),
     "runAsNonRoot": _kept("`container.never_root`: an image that expects root gets another user"),
     "readOnlyRootFilesystem": _kept("`container.read_only`"),
@@ -288,7 +288,7 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "emptyDir": _kept("`scratch` on disk, up to its `sizeLimit` or 10 GB; a volume if containers share it"),
     "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),
 }
-OTHER_VOLUME: Final = _refused("a volume lies on the disk of its node: use a persistentVolumeClaim")
+OTHER_VOLUME: Final = _refused("a volume is stored on the disk of its node: use a persistentVolumeClaim")
 
 INGRESS: Final[Mapping[str, Row]] = {
     "rules": _kept("a domain for each `host` and `path`; a rule without `host` gets a warning"),
@@ -323,12 +323,14 @@ SERVICE: Final[Mapping[str, Row]] = {
     "clusterIP": _kept(
         "answers pods; your own may be of `10.96.0.0/12` or `10.43.0.0/16`, else it gets a warning"
     ),
-    "externalTrafficPolicy": _warned("a program sees its visitor where the node allows  ports", "Cluster"),
+    "externalTrafficPolicy": _warned(
+        "a program sees its clients' addresses where the node allows  ports", "Cluster"
+    ),
     "internalTrafficPolicy": _warned("pods of the same node come first, and then all others", "Cluster"),
     "healthCheckNodePort": _warned("no port tells the health of a Service"),
     **dict.fromkeys(
         ("ipFamilies", "ipFamilyPolicy"),
-        _warned("pods have IPv4 alone", "IPv4", "SingleStack", "PreferDualStack"),
+        _warned("pods have only IPv4", "IPv4", "SingleStack", "PreferDualStack"),
     ),
     "loadBalancerClass": _warned("ports open at the addresses of the coordinator"),
     "sessionAffinity": _warned("each connection may lead to another pod", "None"),

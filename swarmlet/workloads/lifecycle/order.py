@@ -116,7 +116,10 @@ def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> Ho
     if not replicas:
         return Hold(f"waits for {name}, which is not here yet", waiting)
     if condition is Condition.SUCCEEDED:
-        is_met, goal = all(item.state is AssignmentState.SUCCEEDED for item in replicas), "has ended well"
+        is_met, goal = (
+            all(item.state is AssignmentState.SUCCEEDED for item in replicas),
+            "has completed successfully",
+        )
     elif condition is Condition.HEALTHY:
         is_met, goal = any(map(_is_healthy, replicas)), "is healthy"
     else:

@@ -21,7 +21,7 @@ LAPSE_GRACE_S = 2.0
 #: The longest grace, in seconds, whatever a spec asks.
 GRACE_MAX_S = 600.0
 
-LAPSED = "stopped because this node lost contact with the cluster; starts again once the cluster confirms it"
+LAPSED = "stopped because this node lost contact with the cluster; restarts once the cluster confirms it"
 INTERRUPTED = Cause(CauseKind.INTERRUPTED)
 
 Step = tuple[Replica, tuple[ev.Action, ...]]

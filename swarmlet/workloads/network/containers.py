@@ -160,7 +160,7 @@ class ContainerAddresses:
         for route in (route for route in routes if self._parts.external.is_unknown(route.external)):
             yield f"{route.names[0]} is not found: this node finds no IPv4 address of {route.external}"
         if why := self._why_nameless(member, view):
-            yield f"it finds no names of other nodes and applications: {why}"
+            yield f"it finds no names of other nodes and apps: {why}"
         if view.trouble and member.serves:
             yield f"only the ports that it declares have its name: {view.trouble}"
 

@@ -16,7 +16,7 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.resources.grants import Device, Grant
 
-_NOT_LENT = Found((), "its owner does not lend it", "add it to SWARM_DEVICES and start the agent again")
+_NOT_LENT = Found((), "its owner does not share it", "add it to SWARM_DEVICES and restart the agent")
 #: Seconds between two checks of the files behind a running replica's devices.
 LOOK_S = 3.0
 #: The label that tells the next agent which files a container got.

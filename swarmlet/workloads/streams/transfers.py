@@ -265,7 +265,7 @@ class Transfers:
 
 def _check_name(name: str) -> None:
     if not is_node_name(name):
-        raise error(Code.TRANSFER_FAILED, detail=f"{name[:80]!r} is no name of an application")
+        raise error(Code.TRANSFER_FAILED, detail=f"{name[:80]!r} is not the name of an app")
 
 
 async def _one_end(work: Callable[[Channel], Awaitable[None]], channel: Channel) -> None:

@@ -112,7 +112,7 @@ class Installer:
         async with written.unfinished as unfinished:
             keys = [_key_of(tree, target.owners) for tree in written.trees]
             if keys != [*written.copies]:
-                raise error(Code.TRANSFER_FAILED, detail="the application changed while its volumes came")
+                raise error(Code.TRANSFER_FAILED, detail="the app changed while its volumes came")
             if written.losses and target.exact:
                 raise error(Code.COPY_NOT_EXACT, losses="; ".join(written.losses[:_SHOWN]))
             self._refuse_used(keys)
@@ -194,4 +194,4 @@ def _key_of(tree: Tree, owners: Iterable[Owner]) -> Key:
     found = (Kept(owner.workload, owner.replica, name) for owner in owners if owner.tree == path)
     for volume in plain(found, 0):
         return volume.key
-    raise error(Code.TRANSFER_FAILED, detail=f"{tree.name[:200]!r} is no volume of the application")
+    raise error(Code.TRANSFER_FAILED, detail=f"{tree.name[:200]!r} is not a volume of the app")

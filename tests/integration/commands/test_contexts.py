@@ -213,7 +213,7 @@ def test_a_token_logs_in_by_the_command_that_came_with_it(cluster: World, tmp_pa
         (["login", "-"], token, "add --server and --pin"),
         (words[:-2], token, "add --pin"),
         ([*words[:-1], "0" * 64], token, "SWL-712"),
-        (words, token[:-4], "not whole"),
+        (words, token[:-4], "is incomplete"),
         (words, b"", "the token is empty"),
     ):
         refused = job.run(*wrong, stdin=given)

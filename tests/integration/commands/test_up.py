@@ -112,7 +112,7 @@ def test_a_local_node_that_is_refused_is_told_with_its_words_and_what_to_do(worl
     done = world.stratoswarm("up", "--detach", "--bind", "127.0.0.1", "--port", "0")
     assert done.returncode == 0
     assert "error SWL-" in done.stderr
-    assert "the local node ended with exit code 4 and does not start again" in done.stderr
+    assert "the local node exited with code 4 and does not restart" in done.stderr
     assert "next: solve the node's problem above" in done.stderr
     world.stratoswarm_ok("down")
 

@@ -39,7 +39,7 @@ def test_services_start_as_compose_starts_them(home: Home, tmp_path: Path) -> No
         (tmp_path / "compose.yaml").write_text(FILE.format(image=image))
         done = home.stratoswarm("deploy", str(tmp_path / "compose.yaml"), "--detach")
         assert done.returncode == 0, done.stderr
-        assert "is not kept" not in done.stderr
+        assert "is ignored" not in done.stderr
 
         def said(name: str, *words: str) -> None:
             logs = lambda: home.stratoswarm("logs", name).stdout  # noqa: E731

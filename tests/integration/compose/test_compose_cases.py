@@ -48,7 +48,7 @@ PRINTED = {
 }
 
 #: What the answer to ``never`` says, by line.
-REFUSED = {5: "privileged", 6: "host-network", 8: "socket", 9: "metrics", 10: "net-admin", 11: "is not kept"}
+REFUSED = {5: "privileged", 6: "host-network", 8: "socket", 9: "metrics", 10: "net-admin", 11: "is ignored"}
 
 
 class Device(NamedTuple):

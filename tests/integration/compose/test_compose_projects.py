@@ -105,8 +105,8 @@ services:
             f"services: {{other: {{image: {image}, devices: [/dev/ttyS9:/dev/x]}}}}"
         )
         tried = world.stratoswarm("deploy", str(tmp_path / "radio.yaml"), "--dry-run")
-        assert (tried.returncode, "does not lend /dev/ttyS9" in tried.stdout) == (6, True)
-        assert "is lent by no node:  --without devices  leaves it out" in tried.stderr
+        assert (tried.returncode, "does not share /dev/ttyS9" in tried.stdout) == (6, True)
+        assert "is not shared by any node:  --without devices  leaves it out" in tried.stderr
         world.stratoswarm_ok("deploy", str(tmp_path / "radio.yaml"), "--dry-run", "--without", "devices")
         world.stratoswarm_ok("stop", "radio")
 

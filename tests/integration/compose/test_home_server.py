@@ -111,7 +111,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     if users == 2:
         home.stratoswarm_ok("rm", "tv")
         again = home.stratoswarm("deploy", tv)
-        assert (again.returncode, "volume" in again.stderr) == (0, False), "it goes on with the folder"
+        assert (again.returncode, "volume" in again.stderr) == (0, False), "it continues with the folder"
 
     listed = on_node(home, "share", f"{tmp_path}/srv/music/config").stdout
     assert [line.split()[0] for line in listed.splitlines()[1:]] == ["config", "music-config"]

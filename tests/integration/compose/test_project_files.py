@@ -126,7 +126,7 @@ def test_a_service_sees_what_it_saw_under_compose_and_edits_arrive_after_an_adop
 
 def test_folders_in_place_are_the_projects_own_and_no_others(project: Project, tmp_path: Path) -> None:
     project.define("true", "../outside:/data")
-    assert "lies outside the project" in project.deploy("--in-place", works=False)
+    assert "is outside the project" in project.deploy("--in-place", works=False)
     project.write("key", "secret")
     project.define("cp /key /data/copy; touch /key || echo closed", "./data:/data", "./key:/key:ro", "/kept")
     project.deploy("--in-place", "--dry-run")

@@ -33,9 +33,9 @@ WORKS, STEP, STEPS, REFUSED, WARNED, BROKEN = VERDICTS = (
     "taken, and warned of what is broken", "taken and broken",
 )  # fmt: skip
 #: The warning that tells of a need which is not met.
-WARNINGS = {"clientip": Difference.MAIL.text, "device": "lent by no node"}
+WARNINGS = {"clientip": Difference.MAIL.text, "device": "not shared by any node"}
 #: Warnings that name no key of a service, or that the cluster adds, each with the key that it tells of.
-UNKEPT = {r"reservations\.memory .*not kept": "memreservation", r"\.sysctls .*not kept": "sysctls"}
+UNKEPT = {r"reservations\.memory .*ignored": "memreservation", r"\.sysctls .*ignored": "sysctls"}
 
 pytestmark = [
     pytest.mark.proof("compose"),

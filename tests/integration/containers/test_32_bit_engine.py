@@ -42,10 +42,10 @@ def made_for(*platforms: str) -> dict[str, object]:
     [
         (made_for("linux/arm64"), "a 32-bit system needs an image for linux/arm/v7"),
         (made_for("linux/arm64", "linux/arm/v7"), None),
-        ({"image": "x", "constraints": ("arch==arm64",)}, "its arch is armv7 for containers"),
+        ({"image": "x", "constraints": ("arch==arm64",)}, "the node's arch is armv7) for containers"),
         ({"image": "x", "constraints": ("arch==arm",)}, None),
         ({"constraints": ("arch==arm64",)}, None),
-        ({"constraints": ("arch==arm",)}, "its arch is arm64"),
+        ({"constraints": ("arch==arm",)}, "the node's arch is arm64)"),
     ],
 )
 def test_containers_are_placed_by_the_engine_and_processes_by_the_agent(

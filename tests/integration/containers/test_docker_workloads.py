@@ -439,7 +439,7 @@ def test_a_program_that_is_not_in_the_image_is_told(
 @pytest.mark.parametrize(
     ("script", "why"),
     [
-        (b"#!/bin/sh\r\necho\r\n", "the lines of /bin/run end as on Windows; dos2unix mends that"),
+        (b"#!/bin/sh\r\necho\r\n", "/bin/run has Windows line endings; dos2unix fixes that"),
         (b"#!/opt/ruby -w\n", "/bin/run names the interpreter /opt/ruby, which does not exist there"),
         (b"echo\n", "/bin/run does not begin with a line that names its interpreter, such as #!/bin/sh"),
     ],
@@ -911,7 +911,7 @@ def test_a_process_and_a_container_do_not_use_more_together_than_the_node_lends(
             await node.until_said("holds", "c.0.1")
             hold = ("/bin/sh", "-c", "dd if=/dev/zero bs=60M count=1 | sleep 80")
             await node.run(container, assignment(command=hold))
-            await node.until(lambda: "lends 100 MB" in str(node.supervisor.observations()), "both went on")
+            await node.until(lambda: "allows 100 MB" in str(node.supervisor.observations()), "both went on")
             await node.supervisor.stop_all("the test ends")
 
     asyncio.run(act())

@@ -53,10 +53,10 @@ def test_the_node_works_while_nobody_decides_and_after_its_coordinator_was_remov
         assert not works()
         kept = group.start(words, "again.log", **env)
         eventually(works, "the work running without anybody who decides")
-        assert "no coordinator decides" in kept.output
+        assert "the cluster has no leader at" in kept.output
         assert (group.places["three"] / "up.pid").exists()  # else nobody could stop it
         group.cluster_dir = group.places["three"]
-        assert "nothing new is decided" in group.stratoswarm("cluster", "members").stderr
+        assert "no changes are possible" in group.stratoswarm("cluster", "members").stderr
 
         group.run("one")
         group.run("two")
@@ -66,7 +66,7 @@ def test_the_node_works_while_nobody_decides_and_after_its_coordinator_was_remov
             group.stratoswarm_ok("cluster", "members", "handover")
             group.leader("three")
         group.stratoswarm_ok("cluster", "members", "remove", third, "--yes")
-        eventually(lambda: "does not start again" in kept.output, "the removed one ending")
+        eventually(lambda: "does not restart" in kept.output, "the removed one ending")
         for command in (["cluster", "members"], ["up", "-d"]):
             said = group.stratoswarm(*command, "--data-dir", str(group.places["three"]), admin=False).stderr
             assert ("was removed from the cluster" in said, "runs already" in said) == (True, False)
@@ -75,7 +75,7 @@ def test_the_node_works_while_nobody_decides_and_after_its_coordinator_was_remov
         assert kept.process.wait(20) == 0
         kept = group.start(words, "alone.log", **env)
         eventually(works, "the work running without a coordinator of its own")
-        assert "goes on as a node" in kept.output
+        assert "continues as a node" in kept.output
 
         # As the removed one was told: all may go but the node.
         assert kept.stop() == 0

@@ -60,7 +60,7 @@ def test_a_node_gives_two_coordinators_their_third_vote(two: Three) -> None:
     seat(two)
     shown = two.view("cluster", "members")["items"]
     assert [one["version"] for one in shown if one["part"] != "only-votes"] == [__version__] * 2
-    assert "goes on deciding when any one fails" in two.stratoswarm("cluster", "members").stderr
+    assert "stays available when any one fails" in two.stratoswarm("cluster", "members").stderr
 
 
 def test_it_keeps_nothing_that_it_could_read(two: Three) -> None:

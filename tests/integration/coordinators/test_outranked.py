@@ -158,7 +158,7 @@ def test_a_restore_beside_the_living_cluster_is_refused_and_a_trial_stays_out_of
         world.cluster_dir = trial
         world.start_coordinator()  # even with the address of the living one
         notes = "".join(world.ask("/v1/cluster")["notes"])
-        assert ("this is a trial" in notes, "ADVERTISE" in notes) == (True, False)
+        assert ("this is a test restore" in notes, "ADVERTISE" in notes) == (True, False)
         assert "SWL-626" in world.stratoswarm("cluster", "members", "add").stderr
         assert f"kill {world.coordinator.process.pid}" in world.stratoswarm("down").stderr
         assert world.workload("web")

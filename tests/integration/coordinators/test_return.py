@@ -132,7 +132,7 @@ def test_a_device_that_was_off_for_months_says_what_it_needs_and_comes_back_with
         world.restart_coordinator(f"+{days}d")
         world.stratoswarm_ok("nodes", "label", "drawer", f"days={days}")
     agent = world.device("drawer")
-    eventually(lambda: "this device was away for too long" in agent.output, "the device saying so")
+    eventually(lambda: "this node was offline for too long" in agent.output, "the device saying so")
     said = world.swarmlet("status", "--data-dir", str(world.directory / "drawer"))
     assert "stratoswarm nodes readmit drawer" in said.stdout + said.stderr
     assert "stratoswarm nodes readmit drawer" in world.stratoswarm_ok("nodes", "inspect", "drawer")

@@ -184,11 +184,11 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", name="pi", exact=True)).to_be_visible()
     page.keyboard.press("Tab")  # begins where the page does, behind the menu
-    expect(page.get_by_role("button", name="No new work")).to_be_focused()
+    expect(page.get_by_role("button", name="Cordon")).to_be_focused()
     page.keyboard.press("Enter")
-    expect(page.get_by_role("button", name="Give it work again")).to_be_visible()
+    expect(page.get_by_role("button", name="Uncordon")).to_be_visible()
     page.keyboard.press("Enter")
-    expect(page.get_by_role("button", name="No new work")).to_be_visible()
+    expect(page.get_by_role("button", name="Cordon")).to_be_visible()
 
 
 # ---- what people come for
@@ -209,13 +209,13 @@ def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     tab.open("").get_by_role("link", name="shed").click()
     button(page, "Remove ...")
     button(page, "Remove shed")
-    expect(page.get_by_role("heading", name="Devices 1")).to_be_visible()
+    expect(page.get_by_role("heading", name="Nodes 1")).to_be_visible()
 
 
 def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> None:
     page = tab.open("add")
     page.get_by_role("link", name="Let devices ask to join").click()
-    button(page, "Let them ask without one")
+    button(page, "Allow join requests")
     command = page.locator("code", has_text="discover-and-join").inner_text().split()
     place = ["--cluster", f"127.0.0.1:{world.port}", "--data-dir", str(world.directory / "barn")]
     device = world.start(
@@ -225,8 +225,8 @@ def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> Non
     expect(page.locator(".big")).to_have_text(found[1])
     button(page, "It shows this code")
     world.wait_state("barn", "ready")
-    button(page, "Let them ask no more")
-    expect(page.get_by_role("button", name="Let them ask without one")).to_be_visible()
+    button(page, "Turn off join requests")
+    expect(page.get_by_role("button", name="Allow join requests")).to_be_visible()
     device.stop()
     world.stratoswarm_ok("nodes", "rm", "barn")
 
@@ -236,13 +236,13 @@ def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     page.get_by_label("Command", exact=True).first.check()
     page.get_by_role("textbox", name="Command").fill('for i in "a  b"; do echo "$i" $W; done\nsleep 600')
     page.get_by_label("Variables").fill("W=c d")
-    page.get_by_label("Most memory").fill("64")
+    page.get_by_label("Memory limit").fill("64")
     expect(page.get_by_label("It is")).to_have_value("batch")
     page.get_by_label("It is").select_option("service")
     page.get_by_role("textbox", name="Name").fill("clock")
     button(page, "Start")
     expect(page.get_by_role("heading", name="clock")).to_be_visible()
-    output = page.get_by_role("region", name="Output")
+    output = page.get_by_role("region", name="Logs")
     expect(output).to_contain_text("a  b c d")
     page.get_by_role("spinbutton", name="Replicas").fill("2")
     button(page, "Scale")
@@ -257,7 +257,7 @@ def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     expect(page.get_by_text("stopped").first).to_be_visible()
     tab.open("workloads")
     expect(page.get_by_role("link", name="clock")).to_have_count(0)
-    button(page, "Show finished ones")
+    button(page, "Show finished")
     expect(page.get_by_role("link", name="clock")).to_be_visible()
 
 
@@ -299,7 +299,7 @@ def test_a_program_gets_a_token_that_nobody_shows_again(world: World, tab: Tab) 
     page = tab.open("people")
     page.get_by_label("A program").check()
     page.get_by_label("Name").fill("ci")
-    button(page, "Make a token")
+    button(page, "Create a token")
     token = page.locator("code", has_text="swarm_api_").inner_text()
     request = page.request.get(f"https://{API}/v1/me", headers={"Authorization": f"Bearer {token}"})
     assert {"name": "ci", "role": "viewer", "exec": False}.items() <= request.json().items()
@@ -313,17 +313,17 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
     address = world.stratoswarm_ok("ui", "--link", "--quiet").strip()
     with Site(browser, address).tab() as tab:
         page = tab.open("workloads/talker")
-        newest(page.get_by_role("region", name="Output"))
+        newest(page.get_by_role("region", name="Logs"))
         expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreStorageCluster")
         expect(page.get_by_role("button", name=re.compile("Stop|Restart"))).to_have_count(0)
         tab.open("run")
         expect(page.get_by_role("heading", name="This page needs the role operator")).to_be_visible()
         assert tab.findings() == []
         with Site(browser, address).tab() as other:
-            expect(other.page.get_by_role("alert")).to_contain_text("somebody used it")
+            expect(other.page.get_by_role("alert")).to_contain_text("it was already used")
             other.errors.clear()  # the browser tells of each answer that is a refusal
         world.stratoswarm_ok("users", "rm", "screen-viewer")
-        expect(page.get_by_text("Nobody is signed in here")).to_be_visible()
+        expect(page.get_by_text("You are not signed in")).to_be_visible()
         tab.errors.clear()
 
 
@@ -345,7 +345,7 @@ def test_without_a_websocket_the_page_gets_its_news_by_a_request(
     page.get_by_role("navigation").wait_for()
     page.clock.fast_forward(4000 if socket == MUTE_SOCKET else 0)
     expect(page.get_by_role("link", name=re.compile("pi")).first).to_be_visible()
-    output = tab.open("workloads/talker").get_by_role("region", name="Output")
+    output = tab.open("workloads/talker").get_by_role("region", name="Logs")
     expect(output).to_contain_text(f"line {newest(output) + 2}.")
     assert are_whole(output.inner_text())
     tab.errors.clear()  # of the request that asks whether the page is refused
@@ -355,7 +355,7 @@ def test_a_page_whose_news_get_through_in_no_way_says_so(dashboard: Dashboard, t
     tab.page.add_init_script(REFUSED_SOCKET)
     tab.page.route("**/v1/stream?*", lambda route: route.abort())
     tab.page.goto(dashboard.place)
-    expect(tab.page.get_by_role("status").first).to_contain_text("its news do not get through")
+    expect(tab.page.get_by_role("status").first).to_contain_text("Live updates do not reach the dashboard")
     tab.errors.clear()
 
 
@@ -372,9 +372,9 @@ def test_whom_a_proxy_has_signed_in_needs_no_token(world: World, browser: Browse
     world.stratoswarm_ok("users", "invite", "ana", "--role", "operator")
     with Site(browser, f"https://{API}/", {"X-Forwarded-User": "ana"}).tab() as tab:
         page = tab.open("nodes/pi")
-        button(page, "No new work")
-        button(page, "Give it work again")
-        expect(page.get_by_role("button", name="No new work")).to_be_visible()
+        button(page, "Cordon")
+        button(page, "Uncordon")
+        expect(page.get_by_role("button", name="Cordon")).to_be_visible()
         assert world.view("audit")["items"][0]["actor"] == "user:ana"
     with Site(browser, f"https://{API}/", {"X-Forwarded-User": "dora"}).tab() as tab:
         expect(tab.page.get_by_role("alert")).to_contain_text("you have signed in as dora")
@@ -392,7 +392,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
         expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Apps"])
         page = tab.open("nodes/pi")
         expect(page.get_by_text("room=lab")).to_be_visible()
-        expect(page.get_by_role("button", name="No new work")).to_have_count(0)
+        expect(page.get_by_role("button", name="Cordon")).to_have_count(0)
         tab.open("workloads/talker")
         expect(page.get_by_text("there is no workload talker")).to_be_visible()
         tab.open("people")
@@ -403,7 +403,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
 
 def test_output_can_be_searched_held_and_saved(tab: Tab) -> None:
     page = tab.open("workloads/talker")
-    output = page.get_by_role("region", name="Output")
+    output = page.get_by_role("region", name="Logs")
     wanted = f"line {newest(output)}."
     page.get_by_label("Find").fill(wanted.upper())
     expect(output.locator("bdi")).to_have_text([wanted])
@@ -422,7 +422,7 @@ def test_output_can_be_searched_held_and_saved(tab: Tab) -> None:
 
 def test_who_refused_a_workload_and_what_was_refused_is_told(tab: Tab) -> None:
     page = tab.open("workloads/heavy")
-    expect(page.get_by_role("heading", name="Why it waits")).to_be_visible()
+    expect(page.get_by_role("heading", name="Why it is pending")).to_be_visible()
     expect(page.locator(".refused")).to_contain_text("pi")
     expect(page.locator(".refused")).to_contain_text("900000 MB asked")
     tab.open("run")
@@ -446,22 +446,22 @@ def test_finished_work_is_counted_and_what_failed_needs_a_look(world: World, tab
     world.stratoswarm_ok("stop", "restless")
     expect(page.locator(".problems li", has_text="broken")).to_contain_text("replica 0 failed")
     expect(page.get_by_role("heading", level=1)).to_have_text(re.compile(r"^\d problems$"))
-    button(page, "Put away: broken has failed")
+    button(page, "Dismiss: broken has failed")
     expect(page.get_by_role("list", name="Problems")).not_to_contain_text("broken")
     assert "broken" not in world.stratoswarm_ok("problems")
-    page.get_by_text("1 put away").click()
-    expect(page.get_by_role("list", name="Put away")).to_contain_text("put it away")
+    page.get_by_text("1 dismissed").click()
+    expect(page.get_by_role("list", name="Dismissed")).to_contain_text("dismissed it")
     assert tab.findings() == []
     button(page, "Show again: broken has failed")
     expect(page.get_by_role("list", name="Problems")).to_contain_text("broken")
     (listed,) = (line for line in world.stratoswarm_ok("problems").splitlines() if "broken" in line)
     world.stratoswarm_ok("problems", "dismiss", listed.split()[0])
-    expect(page.get_by_text("1 put away")).to_be_visible()
+    expect(page.get_by_text("1 dismissed")).to_be_visible()
     world.stratoswarm_ok("stop", "broken")
     expect(page.get_by_role("main")).not_to_contain_text("broken")
     tab.open("workloads")
-    button(page, "Show finished ones")
-    expect(page.get_by_role("row", name=re.compile("^Tick fine"))).to_contain_text("1/1")
+    button(page, "Show finished")
+    expect(page.get_by_role("row", name=re.compile("^Select fine"))).to_contain_text("1/1")
 
 
 def test_what_was_asked_for_is_in_words_and_its_command_can_be_pasted(world: World, tab: Tab) -> None:
@@ -515,9 +515,9 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     tab.open("workloads/sign")
     expect(page.get_by_role("row", name=re.compile("^2 "))).to_contain_text("files sign.txt")
     expect(page.get_by_text("root deployed pasted: sign changes files sign.txt.")).to_be_visible()
-    button(page, "Go back to this one: version 1")
-    button(page, "Go back to version 1")
-    expect(page.get_by_role("region", name="Output").get_by_text("it says one")).to_have_count(2)
+    button(page, "Roll back to this one: version 1")
+    button(page, "Roll back to version 1")
+    expect(page.get_by_role("region", name="Logs").get_by_text("it says one")).to_have_count(2)
     page.reload()
     page.get_by_role("link", name="Edit").click()
     expect(box).to_have_value(text.replace("WORD", "two"))
@@ -586,7 +586,7 @@ def test_what_the_command_line_started_is_edited_as_a_file(world: World, tab: Ta
     expect(row).to_contain_text("env WORD")
     button(page, "Deploy")
     eventually(lambda: "two" in world.stratoswarm("logs", "edited").stdout, "the new value")
-    tab.open("workloads").get_by_label("Tick edited").check()
+    tab.open("workloads").get_by_label("Select edited").check()
     button(page, "Restart")
     eventually(lambda: world.workload("edited")["version"] == 3, "a restart")
     button(page, "Stop ...")
@@ -618,7 +618,7 @@ def test_a_shell_has_a_terminal_with_colours_and_keys(tab: Tab) -> None:
     expect(page.get_by_role("button", name="Right")).to_be_focused()
     screen.click()
     page.keyboard.type("exit 3\n")
-    expect(page.get_by_text("The shell has ended with code 3")).to_be_visible()
+    expect(page.get_by_text("The shell has exited with code 3")).to_be_visible()
     button(page, "Open a new shell")
     expect(screen).not_to_contain_text("42x")
 
@@ -636,7 +636,7 @@ def test_a_shell_from_another_machine_needs_its_right_and_ends_with_it(
         page.keyboard.type("echo $((6*7))x\n")
         expect(page.locator(".xterm-rows")).to_contain_text("42x")
         world.stratoswarm_ok("users", "rm", "screen-operator")
-        expect(page.get_by_text("Nobody is signed in here")).to_be_visible()
+        expect(page.get_by_text("You are not signed in")).to_be_visible()
         tab.errors.clear()
 
 
@@ -646,7 +646,7 @@ def test_a_port_that_is_not_published_is_opened_for_me(world: World, tab: Tab) -
     world.stratoswarm_ok("run", "--name", "hidden", "--mode", "service", "--port", port, "--", *server)
     eventually(lambda: any(one.laddr.port == int(port) for one in psutil.net_connections()), "the server")
     page = tab.open("workloads/hidden")
-    button(page, "Open for me ...")
+    button(page, "Port forward ...")
     button(page, "Forward it")
     with page.expect_popup() as opened:
         page.get_by_role("link", name="Open 127.0.0.1").click()
@@ -659,8 +659,8 @@ def test_a_failed_update_is_on_the_first_page_and_one_message(world: World, tab:
     file, page = world.directory / "shop.yaml", tab.open("events/notifications")
     with receiver() as server:
         page.get_by_label("URL").fill(f"ntfy://{server.address}/home")
-        button(page, "Add it and send a trial")
-        expect(page.get_by_text("ntfy took the trial.")).to_be_visible()
+        button(page, "Add it and send a test message")
+        expect(page.get_by_text("ntfy received the test message.")).to_be_visible()
         assert tab.findings() == []
         tab.open("")
         for script, code in (("exec sleep 600", 0), ("echo no database; exit 3", 1)):
@@ -671,10 +671,10 @@ def test_a_failed_update_is_on_the_first_page_and_one_message(world: World, tab:
             lambda: any("The update of shop failed" in one.text for one in server.received), "the message"
         )
         page.get_by_role("link", name="The update of shop failed").click()
-        expect(page.get_by_role("region", name="What version 2 wrote")).to_contain_text("no database")
+        expect(page.get_by_role("region", name="Logs of version 2")).to_contain_text("no database")
         assert "failed: " in world.stratoswarm_ok("update", "history", "shop")
         expect(tab.open("events").get_by_text("could not be updated")).to_be_visible()
-        assert world.stratoswarm_ok("notify", "test") == "ntfy took the trial\n"
+        assert world.stratoswarm_ok("notify", "test") == "sent a test message to ntfy\n"
     assert sum("shop" in one.text for one in server.received) == 1
     assert "Connection refused" in world.stratoswarm("notify", "test").stderr
     tab.open("events/notifications")
@@ -688,12 +688,12 @@ def test_a_phone_is_let_in_and_a_switch_shuts_it_out(world: World, browser: Brow
     page = tab.open("people")
     page.get_by_label("My phone").check()
     page.get_by_label("Name").fill("phone")
-    button(page, "Make its address")
+    button(page, "Create sign-in link")
     expect(page.get_by_role("img", name="QR code")).to_be_visible()
     with Site(browser, page.locator("code", has_text="#i=").inner_text()).tab() as phone:
         expect(phone.page.get_by_role("link", name="pi")).to_be_visible()
         page.get_by_role("switch").click()
-        button(page, "Shut them out")
+        button(page, "Turn off remote access")
         expect(page.get_by_role("switch")).not_to_be_checked()
         expect(page.get_by_text("STRATOSWARM_API")).to_be_visible()
         expect(phone.page.get_by_text("does not answer")).to_be_visible()
@@ -711,8 +711,8 @@ def test_ticked_devices_are_changed_together(world: World, tab: Tab) -> None:
         button(page, "Label")
         expect(page.get_by_label("Labels to set or remove")).to_have_value("")
         assert world.node("pi")["labels"] == before | labels
-    for title, state in (("No new work", "cordoned"), ("Give work again", "ready")):
-        expect(page.get_by_text("Changed 1 device.")).to_be_visible()
+    for title, state in (("Cordon", "cordoned"), ("Uncordon", "ready")):
+        expect(page.get_by_text("Changed 1 node.")).to_be_visible()
         button(page, title)
         expect(page.get_by_role("row", name=re.compile(f"pi {state}"))).to_be_visible()
     assert tab.findings() == []
@@ -769,12 +769,14 @@ def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World
     page.get_by_role("link", name="Backups").click()
     for is_over_data in (False, True):
         page.get_by_role("button", name=re.compile("^Restore db of")).click()
-        expect(page.get_by_text("What it has now on nas is destroyed")).to_have_count(int(is_over_data))
+        expect(page.get_by_text("Its current data on nas is deleted permanently")).to_have_count(
+            int(is_over_data)
+        )
         assert tab.findings() == []
-        page.get_by_label("On the device").select_option("pi")
-        expect(page.get_by_text("is destroyed")).to_have_count(0)
-        expect(page.get_by_text("What it has on nas stays there")).to_have_count(int(is_over_data))
-        page.get_by_label("On the device").select_option("nas")
+        page.get_by_label("On the node").select_option("pi")
+        expect(page.get_by_text("is deleted permanently")).to_have_count(0)
+        expect(page.get_by_text("Its data on nas stays there")).to_have_count(int(is_over_data))
+        page.get_by_label("On the node").select_option("nas")
         button(page, "Restore db")
         expect(page.get_by_text("is in place on nas")).to_have_count(1 + is_over_data)
         (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
@@ -782,7 +784,7 @@ def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World
 
     page.get_by_label("A backup on your machine").set_input_files(next(folder.glob("*.tar")))
     page.get_by_label("As a copy named").fill("twin")
-    page.get_by_label("On the device").select_option("nas")
+    page.get_by_label("On the node").select_option("nas")
     button(page, "Check only")
     expect(page.get_by_text("can be restored")).to_be_visible()
     assert not world.workload("twin").get("spec")
@@ -820,7 +822,7 @@ def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None
     page.go_back()
     expect(page.get_by_role("searchbox")).to_have_value("state:ready talker")
     page.get_by_role("searchbox").fill("pi hot")
-    expect(page.get_by_text("No device has all of these words")).to_be_visible()
+    expect(page.get_by_text("No node matches your search")).to_be_visible()
 
 
 def test_a_command_with_an_open_quote_and_a_line_for_docker_are_not_sent(tab: Tab) -> None:
@@ -845,7 +847,7 @@ def test_a_command_with_an_open_quote_and_a_line_for_docker_are_not_sent(tab: Ta
 
 def test_what_others_wrote_is_text(world: World, tab: Tab) -> None:
     page = tab.open("workloads/jester")
-    output = page.get_by_role("region", name="Output")
+    output = page.get_by_role("region", name="Logs")
     expect(output).to_contain_text(HOSTILE)
     expect(output).not_to_contain_text("[31m")
     expect(output).to_contain_text("0" * 4999 + "7")
@@ -870,27 +872,27 @@ def test_an_address_works_once_and_its_session_in_every_tab(
         elsewhere = stranger.new_page()
         for address in (dashboard.address, dashboard.place, f"{dashboard.place}#t=made-up"):
             elsewhere.goto(address)
-            expect(elsewhere.get_by_text("This page's session is over")).to_be_visible()
+            expect(elsewhere.get_by_text("Your session has expired")).to_be_visible()
 
 
 def test_a_page_goes_on_after_its_coordinator_was_away(world: World, tab: Tab) -> None:
     page = tab.open("workloads")
     page.get_by_role("link", name="talker").click()
-    output = page.get_by_role("region", name="Output")
+    output = page.get_by_role("region", name="Logs")
     newest(output)
     with tab.page.context.new_page() as other:
         other.goto(page.url.rpartition("/")[0])
         other.get_by_role("link", name="talker").click()
-        other.get_by_role("link", name="People").wait_for()
+        other.get_by_role("link", name="Users").wait_for()
         assert world.coordinator is not None
         world.coordinator.kill()
-        expect(page.get_by_role("status")).to_contain_text("No news from the coordinator")
+        expect(page.get_by_role("status")).to_contain_text("No connection to the coordinator")
         other.get_by_role("link", name="Apps").click()
         expect(other.get_by_role("row", name=re.compile("talker"))).to_be_visible()
         other.reload()
-        expect(other.get_by_role("heading", name="No news")).to_be_visible()
-        expect(other.get_by_role("status")).not_to_contain_text("as it was")
-        expect(other.get_by_role("link", name="People")).to_be_visible()
+        expect(other.get_by_role("heading", name="No connection")).to_be_visible()
+        expect(other.get_by_role("status")).not_to_contain_text("may be out of date")
+        expect(other.get_by_role("link", name="Users")).to_be_visible()
     begin(world)
     expect(page.get_by_role("status")).to_be_empty()
     expect(output).to_contain_text(f"line {newest(output) + 5}.")
@@ -903,7 +905,7 @@ def test_a_tab_that_nobody_saw_for_long_goes_on_where_it_was(tab: Tab) -> None:
     page.clock.install()
     with page.expect_websocket() as stream:
         tab.open("workloads/talker")
-    output = page.get_by_role("region", name="Output")
+    output = page.get_by_role("region", name="Logs")
     newest(output)
     with stream.value.expect_event("close"):
         look(page, "hidden")
@@ -1039,9 +1041,9 @@ http {{ access_log off; {folders} server {{
         with Site(browser, f"https://127.0.0.1:{secure}/{folder}").tab() as tab:
             page = tab.page
             page.get_by_role("link", name=re.compile("pi")).first.click()
-            button(page, "No new work")
-            button(page, "Give it work again")
-            expect(page.get_by_role("button", name="No new work")).to_be_visible()
+            button(page, "Cordon")
+            button(page, "Uncordon")
+            expect(page.get_by_role("button", name="Cordon")).to_be_visible()
             if folder == "bare":
                 tab.errors.clear()
     with Site(browser, f"http://127.0.0.1:{plain}/swarm/").tab() as tab:

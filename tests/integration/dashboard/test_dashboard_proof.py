@@ -162,8 +162,8 @@ def application(world: World, tab: Tab, received: list) -> None:
     button(page, "Back up")
     expect(page.get_by_role("row", name=re.compile("^data"))).to_contain_text(" ago", timeout=120_000)
     tab.open(web)
-    button(page, "Go back to this one: version 1")
-    button(page, "Go back to version 1")
+    button(page, "Roll back to this one: version 1")
+    button(page, "Roll back to version 1")
     eventually(lambda: world.workload("photos%2Fweb")["version"] == 3, "the way back")
     shows("Holidays 3")
     tab.open("storage/backups").get_by_role("button", name=re.compile("^Restore photos of")).click()
@@ -180,10 +180,8 @@ def application(world: World, tab: Tab, received: list) -> None:
     shown = time.monotonic() - began
     eventually(lambda: any("The update of" in one.text for one in received), "the message")
     print(f"a failed update: shown after {shown:.1f} s, received after {time.monotonic() - began:.1f} s")
-    page.get_by_role("link", name="What it wrote").click()
-    expect(page.get_by_role("region", name="What version 5 wrote")).to_contain_text(
-        "cannot open the database"
-    )
+    page.get_by_role("link", name="Logs").click()
+    expect(page.get_by_role("region", name="Logs of version 5")).to_contain_text("cannot open the database")
     page.get_by_role("link", name="Shell", exact=True).click()
     expect(page.get_by_label("Terminal input")).to_be_focused()
     page.keyboard.type("redis-cli -h db get starts; ls --color /\n")
@@ -223,15 +221,15 @@ def outage(world: World, tab: Tab, received: list) -> None:
         assert cost < 1e6
         before, began = len(received), time.monotonic()
         failing.close()
-        expect(page.get_by_text("97 devices are down")).to_be_visible(timeout=120_000)
+        expect(page.get_by_text("97 nodes are down")).to_be_visible(timeout=120_000)
         shown = time.monotonic() - began
         eventually(lambda: len(received) > before, "the message", 120)
         print(
             f"97 devices: one row after {shown:.1f} s, at the receiver after {time.monotonic() - began:.1f} s"
         )
         look(tab, "many", "", "?table=1", "events", "coordinators/updates")
-        about_devices = [one.text for one in received[before:] if "device" in one.text]
-        assert [json.loads(text)["title"] for text in about_devices] == ["home: 97 devices are down"]
+        about_devices = [one.text for one in received[before:] if "nodes" in one.text or "device" in one.text]
+        assert [json.loads(text)["title"] for text in about_devices] == ["home: 97 nodes are down"]
     finally:
         steady.close()
 
@@ -244,8 +242,8 @@ def test_from_the_first_minute_to_305_devices(world: World) -> None:
         first_minute(tab)
         page = tab.open("events/notifications")
         page.get_by_label("URL").fill(f"ntfy://{server.address}/home")
-        button(page, "Add it and send a trial")
-        expect(page.get_by_text("ntfy took the trial.")).to_be_visible()
+        button(page, "Add it and send a test message")
+        expect(page.get_by_text("ntfy received the test message.")).to_be_visible()
         tab.open("people").get_by_role("switch").click()
         expect(page.get_by_role("switch")).to_be_checked()
         world.stratoswarm_ok("users", "invite", "ana", "--role", "operator")

@@ -54,7 +54,7 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         first = Path(home.stratoswarm_ok("volume", "backup", "git", "--folder", "backups").split()[1])
 
         assert "would be in the folder" in estate.turn_on("--sheet", str(folder / "recovery.txt")).stderr
-        assert "no address of a repository" in estate.turn_on(url="/mnt/usb").stderr
+        assert "not an address of a repository" in estate.turn_on(url="/mnt/usb").stderr
         assert "--keep" in estate.turn_on("--keep", "7").stderr
         assert not estate.sheet.exists()
         done = estate.turn_on()
@@ -97,7 +97,7 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         folder.mkdir()
         estate.join("box", SWARM_FOLDERS=folders)
         home.wait_state("nas", "down")
-        assert "is away" in estate.offsite("get", "git").stderr
+        assert "is offline" in estate.offsite("get", "git").stderr
         assert "off-site copy" in home.stratoswarm("nodes", "recover", "nas").stdout
         moved_ms = int(time.time() * 1000)
         assert "fetched git-" in estate.turn_on("--also", "photos").stderr

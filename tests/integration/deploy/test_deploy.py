@@ -107,7 +107,7 @@ def test_whoever_watches_may_leave_and_hears_of_a_later_deployment(cluster: Worl
     eventually(lambda: cluster.workload("slow").get("state") == "running", "the service running")
     watching.send_signal(signal.SIGINT)
     _, said = watching.communicate(timeout=30)
-    assert (watching.returncode, "goes on without being watched" in said) == (130, True)
+    assert (watching.returncode, "continues in the background" in said) == (130, True)
     assert cluster.workload("slow")["state"] == "running"
 
     path.write_text(text.replace("A: 1", "A: 2"))

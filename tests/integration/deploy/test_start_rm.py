@@ -47,7 +47,7 @@ def test_an_app_starts_as_it_was_and_its_data_goes_only_when_asked(world: World)
     world.stratoswarm_ok("start", "git")
     assert (listed(world), len(world.workload("db")["assignments"])) == (["db", "new", "web"], 1)
 
-    assert "is a part of the application git" in world.stratoswarm("rm", "db").stderr
+    assert "is a part of the app git" in world.stratoswarm("rm", "db").stderr
     assert world.stratoswarm("rm", "gi").returncode != 0
     unasked = world.stratoswarm("rm", "git", "--volumes")
     assert (unasked.returncode, "db/data on a" in unasked.stderr, listed(world)) == (

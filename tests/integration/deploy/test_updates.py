@@ -186,5 +186,5 @@ def test_a_move_to_a_node_where_the_copy_crashes_ends_and_says_why(town: World) 
     assert (moved.returncode, "SWL-524" in moved.stderr, "exit code 7" in moved.stderr) == (1, True, True)
     live = [one["assignment_id"] for one in town.workload("web")["assignments"] if one["state"] == "running"]
     assert live == [before["assignment_id"]]
-    assert "stays where it is" in town.stratoswarm_ok("why", "web")
+    assert "could not be moved" in town.stratoswarm_ok("why", "web")
     assert town.stratoswarm_ok("logs", "--previous", "web").startswith("on b")

@@ -29,7 +29,7 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
     assert f"watch is published at 127.0.0.1:{port}, but does not listen there yet" in said
     namesake = home.directory / "evening.yaml"
     namesake.write_text(file.read_text().replace("app: night", "app: evening"))
-    assert "leads to night/watch already" in home.stratoswarm("deploy", str(namesake)).stderr
+    assert "is already published for night/watch" in home.stratoswarm("deploy", str(namesake)).stderr
     home.stratoswarm_ok("run", "-d", "--name", "other", "--", "sleep", "600")
     eventually(lambda: home.workload("report")["state"] == "succeeded", "the batch ending")
     first = home.workload("report")["workload_id"]

@@ -135,7 +135,9 @@ def test_a_notice_moves_the_work_and_its_withdrawal_opens_the_node_again(fleet: 
     eventually(lambda: (fleet.running_on("web"), fleet.running_on("task")) == (["a2", "a2"], []), "the drain")
     assert (fleet.node("b1")["availability"], fleet.node("a2")["availability"]) == ("draining", "active")
     assert "Azure evicts this machine at Mon, 19 Sep 2026 18:29:47 GMT" in fleet.stratoswarm_ok("events")
-    eventually(lambda: "its provider takes it away" in fleet.stratoswarm_ok("why", "task"), "the reason")
+    eventually(
+        lambda: "its cloud provider is reclaiming it" in fleet.stratoswarm_ok("why", "task"), "the reason"
+    )
     assert fleet.metric("stratoswarm_nodes_interrupted") == 2
 
     fleet.stratoswarm_ok("nodes", "cordon", "a1")

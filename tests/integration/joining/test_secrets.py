@@ -195,7 +195,7 @@ def test_a_secret_of_the_cluster_reaches_its_workload_and_shows_nowhere_else(
     reads(values[0])
     told += set_to(values[1])
     reads(values[1])
-    assert "reader will get it by an update" in told
+    assert "reader will be updated with the new value" in told
     assert cluster.coordinator is not None
     copy = tmp_path / "copy"
     shutil.copytree(cluster.cluster_dir, copy, ignore=shutil.ignore_patterns("*.sock"))

@@ -150,5 +150,5 @@ def test_a_coordinator_that_stops_under_logs_says_so(cluster: KubeCluster, tmp_p
         assert cluster.world.coordinator is not None
         assert cluster.world.coordinator.stop() == 0
         assert following.wait(30) == 1
-    assert "the pod runs on; run the command again]" in (tmp_path / "log").read_text()
+    assert "the pod keeps running; run the command again]" in (tmp_path / "log").read_text()
     assert "Traceback" not in cluster.world.coordinator.output

@@ -198,7 +198,7 @@ def test_streams_outlive_the_deployment_of_another_application_whose_faults_are_
     assert "forbidden by policy" in why
     assert f"leads to {cluster.visitor.host.address}, whose ports 80 and 443 have to lead to gate" in why
     taken = cluster.deploy({"app": "copy", "workloads": {"web": server("x", "shop.example.com/x")}}, code=2)
-    assert "the domain shop.example.com belongs to the application shop" in taken
+    assert "the domain shop.example.com belongs to the app shop" in taken
     cluster.stratoswarm_ok("stop", "--app", "blog")
 
 

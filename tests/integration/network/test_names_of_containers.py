@@ -87,7 +87,7 @@ def test_a_container_sees_its_visitors_at_its_node_and_at_the_coordinator(cluste
         router, visitor = cluster.host(f"r{node}"), cluster.host("visitor")
         assert cluster.get(router, cluster.host(node).address, port, "/cgi-bin/who") == "192.168.7.1\n"
         assert cluster.get(visitor, cluster.desk.address, port, "/cgi-bin/who") == f"{visitor.address}\n"
-    assert "web is open on its nodes too: left:8081" in cluster.said
+    assert "web is also published on its nodes: left:8081" in cluster.said
     assert "on left: port 8080 is taken by Swarmlet's agent" in cluster.said
 
 
@@ -99,7 +99,7 @@ def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containe
         until_answer(cluster, name, f"{address}:5432", "db left")
         until_answer(cluster, name, "cache", "cache left")
     inside(cluster, "cache", "touch /tmp/ill")
-    cluster.until_why("api", "it does not reach cache: no replica is ready")
+    cluster.until_why("api", "it cannot reach cache: no replica is ready")
     for name in ("web", "api"):
         until_answer(cluster, name, "cache", "Connection refused")
 
@@ -138,7 +138,7 @@ def test_another_application_finds_what_is_in_their_external_network_and_nothing
     until_answer(cluster, "gate", "api", "api right")
     until_answer(cluster, "api", "edge-gate-1", "gate left")
     assert not re.search(r"\b(db|web)\b", inside(cluster, "gate", "cat /etc/hosts"))
-    cluster.until_why("api", "the workloads of edge find it as api, shop-api-1")
+    cluster.until_why("api", "the workloads of edge can reach it as api, shop-api-1")
 
 
 def test_a_node_serves_without_its_coordinator_also_after_its_agent_and_helper_were_killed(

@@ -132,8 +132,8 @@ def test_an_agent_that_keeps_8080_is_named_and_the_deployment_fails(home: Home, 
     done = home.stratoswarm("deploy", shop(home), *(["--detach"] if why == "chosen" else []))
     named = f"port 8080 of the coordinator is taken by Swarmlet's agent (process {pid}; SWARM_API_PORT"
     assert done.returncode == 1
-    assert f"warning: shop will not be reached as asked: {named}" in done.stderr
-    assert f"SWL-549: shop cannot be reached as asked: {named}" in done.stderr
+    assert f"warning: shop will not be reachable: {named}" in done.stderr
+    assert f"SWL-549: shop cannot be reached on its published ports: {named}" in done.stderr
 
 
 def test_the_holder_of_a_published_port_is_the_one_at_its_address(home: Home) -> None:

@@ -78,7 +78,10 @@ def test_a_published_port_leads_to_each_replica_in_turn(world: World) -> None:
     eventually(lambda: world.workload("web").get("running") == 2, "both running")
     eventually(lambda: Counter(fetch(port).split()[0] for _ in range(10)) == {"0": 5, "1": 5}, "turns")
     taken = world.stratoswarm("run", "--name", "other", "-p", str(port), "--", "true")
-    assert (taken.returncode, f"port {port} of the coordinator leads to web" in taken.stderr) == (2, True)
+    assert (
+        taken.returncode,
+        f"port {port} of the coordinator is already published for web" in taken.stderr,
+    ) == (2, True)
     world.stratoswarm_ok("stop", "web")
     eventually(lambda: not _answers(port), "the port closing")
 
@@ -238,12 +241,12 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
             said = world.stratoswarm_ok(*words)
             assert told in said, words
             assert f"(process {os.getpid()})" in said
-            assert "the cluster goes on trying" in said
+            assert "the cluster keeps trying" in said
         world.stratoswarm_ok("stop", "web")
         shop = {"command": list(server[1:]), "ports": [{"publish": port}], "update": {"healthy_for": "1s"}}
         file.write_text(json.dumps({"workloads": {"shop": shop}}))
         tried = world.stratoswarm("deploy", str(file), "--dry-run")
-        assert (tried.returncode, f"shop will not be reached as asked: {told}" in tried.stderr) == (0, True)
+        assert (tried.returncode, f"shop will not be reachable: {told}" in tried.stderr) == (0, True)
         done = world.stratoswarm("deploy", str(file))
         first, *_, failure, _next = done.stderr.splitlines()
         assert (done.returncode, told in first, told in failure) == (1, True, True), done.stderr
@@ -274,7 +277,7 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         done = world.stratoswarm("deploy", str(file))
         (warning,) = (line for line in done.stderr.splitlines() if line.startswith("warning"))
         assert done.returncode == 0
-        assert "nothing listens on port 80 of admin yet; its output:  stratoswarm logs" in warning
+        assert "nothing listens on port 80 of admin yet; see its logs:  stratoswarm logs" in warning
         assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
         assert not _answers(mute := int(ports[0].partition(":")[0]))
         assert f"of port {mute} found nothing that listens on port 80" in world.stratoswarm_ok("why", "admin")

@@ -146,9 +146,9 @@ def test_n4_a_pulled_cable_moves_the_work_and_putting_it_back_ends_what_is_stale
     mine = [run for run in watch.living() if run.device == "a"]
     assert sorted((run.workload_id, run.epoch) for run in mine) == sorted([(keep, 1), (ending, 1)])
     asked = hosts.stratoswarm("stop", "ending")
-    assert (asked.returncode, "ending is stopping: node a is away" in asked.stderr) == (0, True)
+    assert (asked.returncode, "ending is stopping: node a is offline" in asked.stderr) == (0, True)
     (shown,) = [one for one in hosts.view("ps")["items"] if one["name"] == "ending"]
-    assert (shown["state"], shown["reason"]) == ("stopping", "node a is away")
+    assert (shown["state"], shown["reason"]) == ("stopping", "node a is offline")
 
     hosts.hosts["a"].plug()
     plugged = time.monotonic()

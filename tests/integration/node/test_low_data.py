@@ -43,7 +43,7 @@ def test_the_setting_and_a_metered_line_switch_the_mode_and_nodes_ls_says_so(wor
     assert [has_long_lease(world, name) for name in ("set", "sim", "rich")] == [True, True, False]
     listed = world.stratoswarm("nodes", "ls")
     assert listed.stdout.count("low-data") == 2
-    assert "its loss is noticed later" in listed.stderr
+    assert "it counts as down only after" in listed.stderr
     refused = world.stratoswarm("nodes", "label", "set", f"{LONG_LEASE}-")
     assert "sets the label swarmlet/long-lease by itself" in refused.stderr
 

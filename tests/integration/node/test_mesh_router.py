@@ -76,7 +76,7 @@ def test_two_with_one_address_are_members_without_udp_and_take_nobody_out(street
         )
         (told,) = re.findall(r"members cannot reach this node by UDP: [^\"]+", street.logs(name))
         assert told.endswith(
-            f"sees this node at {street.router.address}, which is no address of this device (NAT?)"
+            f"sees this node at {street.router.address}, which is not an address of this device (NAT?)"
         )
     eventually(lambda: street.peers("out").get("state") == "alive", "out alive", PATIENCE_S)
     street.stratoswarm_ok("run", "--name", "w", "--wait", "--replicas", "3", "--", "true")

@@ -349,7 +349,7 @@ def test_a_volume_is_not_complained_about(bench: Bench) -> None:
 
 def test_a_root_that_is_read_only_without_a_volume_is_told_with_the_volume(bench: Bench) -> None:
     said = failed(bench.start(*JOIN, volume=False, marked=True), "SWL-301")
-    assert "read-only file system, and it is no volume: run it with  -v /opt/swarmlet:/data" in said
+    assert "read-only file system, and it is not a volume: run it with  -v /opt/swarmlet:/data" in said
 
 
 # ---- a bare system

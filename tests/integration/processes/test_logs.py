@@ -58,7 +58,7 @@ def test_all_replicas_are_shown_together_by_whole_lines(world: World) -> None:
     assert len(world.stratoswarm_ok("logs", "talk", "--tail", "1").splitlines()) == 3
     wrong = world.stratoswarm("logs", "talk", "--since", "yesterday")
     assert wrong.returncode == 2
-    assert "'yesterday' is no time" in wrong.stderr
+    assert "'yesterday' is not a time" in wrong.stderr
 
 
 def test_followers_hear_of_replicas_that_come_later_and_of_a_coordinator_that_comes_back(

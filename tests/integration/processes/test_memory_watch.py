@@ -43,7 +43,7 @@ def test_two_processes_do_not_use_more_together_than_the_node_lends(tmp_path: Pa
             first, second = program(0, f"{TAKE}; {HOLD}", 80), program(1, f"{TAKE}; {HOLD}")
             await node.run(first, second)
             await node.until(lambda: "out of memory" in str(node.seen("w.1.1")), "both went on")
-            assert "lends 100 MB (SWARM_MAX_MEMORY_MB)" in str(node.seen("w.1.1"))
+            assert "allows 100 MB (SWARM_MAX_MEMORY_MB)" in str(node.seen("w.1.1"))
             assert await node.until_said("holds") == "holds\n"
 
     asyncio.run(act())

@@ -35,10 +35,10 @@ def said(world: World, program: Path) -> str:
     [
         pytest.param(b"MZ\x90\0" + bytes(200), "was made for Windows", id="windows"),
         pytest.param(b"\xcf\xfa\xed\xfe" + bytes(200), "was made for macOS", id="macos"),
-        pytest.param(TRUE[:18] + b"\x08\0" + TRUE[20:], "was made for MIPS processors", id="mips"),
+        pytest.param(TRUE[:18] + b"\x08\0" + TRUE[20:], "was built for the MIPS architecture", id="mips"),
         pytest.param(b"#!/usr/bin/env nodejs99\n", "this node has no nodejs99", id="env"),
-        pytest.param(b"#!/usr/bin/env sh\r\necho\r\n", "end as on Windows", id="env-crlf"),
-        pytest.param(b"#!/bin/sh -e\r\necho\r\n", "end as on Windows", id="option-crlf"),
+        pytest.param(b"#!/usr/bin/env sh\r\necho\r\n", "has Windows line endings", id="env-crlf"),
+        pytest.param(b"#!/bin/sh -e\r\necho\r\n", "has Windows line endings", id="option-crlf"),
         pytest.param(b"#!/opt/none/bin/ruby\n", "/opt/none/bin/ruby, which does not exist", id="interpreter"),
     ],
 )

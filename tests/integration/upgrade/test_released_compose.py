@@ -208,7 +208,7 @@ def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path
         assert (changes, "job writes to /a.txt is gone" in said) == ({"job": "unchanged"}, True)
         shop.update_coordinator()
         changes, said = shop.changes("shop", JOB)
-        assert (changes, "stays done" in said, "too old" in said) == ({"job": "unchanged"}, True, False)
+        assert (changes, "is not rerun" in said, "too old" in said) == ({"job": "unchanged"}, True, False)
 
 
 def test_what_the_second_release_deployed_keeps_its_values_and_restarts(tmp_path: Path) -> None:
@@ -230,7 +230,7 @@ def test_what_the_second_release_deployed_keeps_its_values_and_restarts(tmp_path
         )
         changes, said = shop.changes("shop", text)
         assert changes["db"] in {"unchanged", "adjust"}
-        assert ("KEY: still as written" in said, "db: still started again" in said) == (True, True)
+        assert ("KEY: still as written" in said, "db: still restarted" in said) == (True, True)
         detail = shop.deploy("shop", strict, "--dry-run")[0]["db"]["detail"]
         assert detail == "restart on-failure to never, container cap_drop"
         assert "env KEY" in shop.deploy("shop", text.replace("010", "'8'"), "--dry-run")[0]["db"]["detail"]

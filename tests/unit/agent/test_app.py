@@ -682,7 +682,7 @@ def test_a_signal_that_means_nothing_ends_nothing_and_is_told(tmp_path, caplog, 
         return await agent.stop()
 
     assert scenario(work) == 0
-    assert f"{number.name} means nothing to this program; it goes on" in caplog.messages
+    assert f"{number.name} means nothing to this program; it continues" in caplog.messages
 
 
 def test_a_source_address_is_of_its_targets_family():

@@ -42,8 +42,7 @@ def test_an_unknown_command_names_its_near_miss(parser: Parser) -> None:
     ("word", "meant"),
     [
         ("drain", "nodes drain"),
-        ("restore", "cluster restore  or  stratoswarm volume restore"),
-        ("backup", "cluster backup  or  stratoswarm volume backup"),
+        ("recover", "cluster recover  or  stratoswarm nodes recover"),
     ],
 )
 def test_a_command_without_its_group_names_the_group(word: str, meant: str) -> None:
@@ -152,7 +151,7 @@ def test_a_command_without_its_dashes_is_told_of_them(words: list[str], hint: st
     ("words", "said"),
     [
         (["--versoin"], "does not know the option --versoin"),
-        (["--data-dir", "c", "nodes", "ls"], "--data-dir stands before the command"),
+        (["--data-dir", "c", "nodes", "ls"], "--data-dir is before the command"),
         (["nodes", "rm", "vm", "--bl"], "does not know the option --bl"),
     ],
 )
@@ -214,4 +213,4 @@ def test_an_option_between_arguments_still_needs_its_value_and_its_name() -> Non
 def test_a_dash_in_the_place_of_hyphens_is_named(word: str, option: str) -> None:
     with pytest.raises(SwarmletError, match="begins with the dash") as caught:
         parse(cluster.build(), ["run", word, "x"])
-    assert caught.value.fields["hint"] == f"type it anew:  {option}"
+    assert caught.value.fields["hint"] == f"type it again:  {option}"

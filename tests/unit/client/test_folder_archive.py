@@ -52,7 +52,7 @@ def test_any_tar_reads_it(tmp_path: Path) -> None:
 @pytest.mark.parametrize("leads_to", ["/etc/passwd", "../other", "bin/../../x"])
 def test_a_link_to_what_is_not_brought_is_refused(tmp_path: Path, leads_to: str) -> None:
     (tmp_path / "link").symlink_to(leads_to)
-    with pytest.raises(SwarmletError, match=r"link is a link to .*, which is not brought along"):
+    with pytest.raises(SwarmletError, match=r"link is a link to .*, which is not uploaded"):
         folder_archive.entries(tmp_path)
 
 

@@ -51,7 +51,7 @@ def test_a_new_replica_counts_when_it_was_well_for_a_while() -> None:
     assert (now.end, now.well_s) == (End.THROUGH, SPEC.update.healthy_for_s)
     unwell = change_status(change(), web(assignments=here(healthy=False)))
     assert unwell.end is None
-    assert "not answering well yet" in unwell.said
+    assert "not healthy yet" in unwell.said
 
 
 def test_an_unchanged_workload_on_a_node_that_is_down_is_no_success() -> None:
@@ -102,7 +102,7 @@ def exchanged(phase: Phase, version: int, failed: int | None = None) -> Workload
         (Phase.ROLLING, 4, None, None, "version 4 runs on 0 of 1"),
         (Phase.CANARY, 4, None, None, "watched there first"),
         (Phase.SETTLED, 4, None, End.THROUGH, "version 4 runs: replica 0 on pi"),
-        (Phase.REVERTING, 3, 4, None, "version 4 failed: replica 0: exit code 3; version 3 comes back"),
+        (Phase.REVERTING, 3, 4, None, "version 4 failed: replica 0: exit code 3; rolling back to version 3"),
         (Phase.SETTLED, 3, 4, End.FAILED, "exit code 3"),
         (Phase.PAUSED, 4, 4, End.FAILED, "exit code 3"),
         (Phase.PAUSED, 4, None, End.PAUSED, "is paused"),
@@ -165,7 +165,7 @@ def test_what_is_to_end_is_followed_until_it_did() -> None:
     assert change_status(gone, web(state=WorkloadState.STOPPING)).end is None
     assert change_status(gone, web(state=WorkloadState.STOPPED, assignments=())).end is End.THROUGH
     stopped = change_status(change(), web(state=WorkloadState.STOPPED, assignments=()))
-    assert (stopped.end, stopped.said) == (End.FAILED, "was stopped by somebody")
+    assert (stopped.end, stopped.said) == (End.FAILED, "was stopped by a user")
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,9 @@ def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_ru
 
 def test_a_task_that_others_wait_for_counts_at_its_end_and_fails_them_too() -> None:
     task = web(spec=msgspec.structs.replace(SPEC, mode=Mode.BATCH, together=Together(("prep",))))
-    waiting = web(state=WorkloadState.STARTING, assignments=(), reason="waits until prep has ended well")
+    waiting = web(
+        state=WorkloadState.STARTING, assignments=(), reason="waits until prep has completed successfully"
+    )
 
     def ends(neighbours: Neighbours) -> list[End | None]:
         return [

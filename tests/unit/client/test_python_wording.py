@@ -34,6 +34,9 @@ def test_other_commands_and_words_stay(text: str) -> None:
 
 
 def test_an_error_keeps_its_class_and_where_it_arose() -> None:
-    with pytest.raises(UsageError, match="SWL-400: together= and spread= say") as refused, python_errors():
+    with (
+        pytest.raises(UsageError, match="SWL-400: together= and spread= cannot be combined") as refused,
+        python_errors(),
+    ):
         checked(DeployOptions(together=True, spread=True))
     assert refused.traceback[-1].name == "checked"

@@ -131,7 +131,7 @@ def test_a_change_that_may_have_been_made_is_not_told_as_nothing(tmp_path: Path)
         Transport(str(path), restart_s=0.5).change(dict, "POST", "/v1/x")
     peer.keys()
     assert caught.value.code == "SWL-702"
-    assert "may have made" in caught.value.unchanged
+    assert "may or may not have been made" in caught.value.unchanged
 
 
 def test_a_change_that_was_never_sent_is_told_at_once_as_nothing(tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ def test_each_path_keeps_one_name_of_its_own(paths: list[list[str]]) -> None:
         (ListedFolder("config", "/srv/music"), "already means /srv/tv/config"),
         (ListedFolder("", TV.path, read_only=True), "SWARM_FOLDERS has"),
         (ListedFolder("", "/var/lib/docker/x"), "cannot be shared"),
-        (ListedFolder("My Films", "/srv/films"), "small letters"),
+        (ListedFolder("My Films", "/srv/films"), "lowercase letters"),
         (ListedFolder("", "/srv/a,b"), "has a comma"),
     ],
 )

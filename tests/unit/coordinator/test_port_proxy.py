@@ -91,7 +91,7 @@ def test_a_workload_that_has_ended_gives_its_port_away(state: AssignmentState) -
             ports = PortProxy(cluster, port_connections.PortConnections(nobody_connects), "127.0.0.1", tasks)
             ports.begin()
             if state is AssignmentState.RUNNING:
-                with pytest.raises(SwarmletError, match="leads to old already"):
+                with pytest.raises(SwarmletError, match="is already published for old"):
                     ports.refuse_taken([new.spec])
             else:
                 ports.refuse_taken([new.spec])

@@ -258,8 +258,8 @@ CASES = {
     ),
     "an old kernel": (_device(enforcement=Enforcement()), "isolation", WARNING, "files, syscalls"),
     "a masked device tree": (_device(tree_masked=True), "device tree", WARNING, "masked"),
-    "too little voltage": (_device(low_voltage=True), "power", WARNING, "voltage now"),
-    "nearly too hot": (_device(degrees=81.0), "temperature", WARNING, "81 C, slows down at 85 C"),
+    "the supply voltage": (_device(low_voltage=True), "power", WARNING, "voltage is too low"),
+    "nearly too hot": (_device(degrees=81.0), "temperature", WARNING, "81 C, throttles at 85 C"),
 }
 
 
@@ -307,7 +307,7 @@ def test_the_remedy_for_the_memory_cgroup_names_the_file_of_a_raspberry_pi() -> 
         (
             GOOD._replace(network=GOOD.network._replace(metered="wwan0 is a mobile connection")),
             "connection",
-            "metered, as wwan0 is a mobile connection: other nodes get new work first",
+            "metered, as wwan0 is a mobile connection: other nodes get new workloads first",
             "",
         ),
     ],

@@ -35,7 +35,9 @@ def test_a_device_without_anything_is_looked_at(tmp_path: Path) -> None:
     assert code == 0, found
     assert found["cluster"]["state"] == "unknown"
     # Where the tests themselves run in a container, their temporary directory is on no volume.
-    assert found["data directory"]["found"].endswith(("is made when joining", "lost with this container"))
+    assert found["data directory"]["found"].endswith(
+        ("will be created when the device joins", "lost with this container")
+    )
     assert "doctor changed nothing" in said
     assert not (tmp_path / "none").exists()
 

@@ -292,7 +292,7 @@ def test_one_that_turned_out_to_be_a_stranger_is_not():
     assert drive.failure.code == "SWL-202"
 
 
-@pytest.mark.parametrize(("resumes", "says"), [(True, "asks with the same key"), (False, "approved anew")])
+@pytest.mark.parametrize(("resumes", "says"), [(True, "asks with the same key"), (False, "approved again")])
 def test_silence_after_the_request_is_no_strangers_and_says_what_may_have_happened(resumes, says):
     drive = Drive(structs.replace(ONE, resumes=resumes))
     drive.feed(Started(NOW_MS), Resolved(ONE.names), Opened(EXPORTER), challenge())

@@ -76,7 +76,7 @@ def test_a_variable_stays_one_where_a_shell_would_replace_it(typed: str, written
         ("--mount src=a,dst=/a,volume-opt=type=nfs web", "volume-opt of --mount"),
         ("--network-alias db web", "need a --network"),
         ("web\ndocker run db", "2 docker run commands"),
-        ("web | tee log", "goes on after |"),
+        ("web | tee log", "continues after |"),
         ("-d -p", "has no value"),
         ("-d", "names no image"),
         ("web 'sh", "not closed"),

@@ -51,9 +51,9 @@ def test_a_domain_is_read_as_people_write_it(text: str, domain: Domain) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        *((text, "is no domain") for text in ("", "/a", "a..b", "a_b.c", "a.*.c", "a\u200b.de", "ü" * 64)),
+        *((text, "is not a domain") for text in ("", "/a", "a..b", "a_b.c", "a.*.c", "a\u200b.de", "ü" * 64)),
         *((f"{SHOP}:{port}", "no port from 1") for port in ("", "0", "65536", "http", "80:80", "²")),
-        *((f"{SHOP}/{path}", "no plain path") for path in ("a/*", "?a=1", "a b", "{a}", "a" * 512)),
+        *((f"{SHOP}/{path}", "not a plain path") for path in ("a/*", "?a=1", "a b", "{a}", "a" * 512)),
         *((text, "is an address") for text in ("10.0.0.1", "10.0.0.1:80", "[::1]:80")),
     ],
 )
@@ -112,7 +112,7 @@ def test_a_file_has_a_text_a_map_or_a_list(fields: str, domains: list[Domain]) -
         ("domain: null", "domain: it has to be a name"),
         ("domain: [[a.local]]", "domain[0]: it has to be a name"),
         ("domain: {path: /a}", "domain: it has to be a name"),
-        ("domain: [a.local, a_b]", "domain[1]: 'a_b' is no domain"),
+        ("domain: [a.local, a_b]", "domain[1]: 'a_b' is not a domain"),
         ("domain: {name: a.local, implied: true}", "domain.implied: there is no such field"),
         ("domain: {name: 'a.local:80', port: 81}", "its name has a port"),
         ("domain: {name: a.local, port: 0}", "domain.port: it may be a whole number from 1"),
@@ -191,7 +191,7 @@ def test_run_makes_a_service_with_each_domain() -> None:
     request = build_request(args, ())
     assert request.domains == (Domain(SHOP, port=80), Domain("a.local", "/x", port=90))
     assert request.mode is Mode.SERVICE
-    with pytest.raises(SwarmletError, match="--domain 'a_b' is no domain"):
+    with pytest.raises(SwarmletError, match="--domain 'a_b' is not a domain"):
         parse(build(), ["run", "--domain", "a_b", "web"])
 
 

@@ -94,7 +94,7 @@ workloads:
         '7 workloads.web.env.A: it has no value; an empty text is written ""',
         "7 workloads.web.env.B: it has to be one value, and is a list",
         "8 workloads.web.resources.memory: '128' is not a size: write 128m or 1g",
-        "9 workloads.web.deadline: deadline_s is for tasks that end, and a service goes on",
+        "9 workloads.web.deadline: deadline_s is for tasks that end, and a service continues",
         "10 workloads.Load_1: name is 'Load_1': it may be letters a-z, digits and inner hyphens",
         "10 workloads.Load_1.constraints: the constraint 'zone' is not KEY==VALUE or KEY!=VALUE",
         "10 workloads.Load_1.replicas: replicas is 3, and a daemon has one replica on every node that fits",
@@ -127,7 +127,10 @@ def test_what_is_planned_is_refused_by_name_with_the_reason(name: str) -> None:
         ("workloads: {a: {command: x, stop_grace: 1s, stop_grace_s: 1}}\n", "are the same"),
         ("workloads: {a: {command: x, restart: mabye}}\n", "it may be never, on-failure, always"),
         ("workloads: {a: {command: x, logs: {}}}\n", "logs: keep is missing: it may be 1m to 365d"),
-        ("workloads: {a: {command: x, secrets: [Key]}}\n", "secrets[0]: it may be a name of small letters"),
+        (
+            "workloads: {a: {command: x, secrets: [Key]}}\n",
+            "secrets[0]: it may be a name of lowercase letters",
+        ),
         ("workloads: {a: {image: x, resources: {memory: 3m}}}\n", "a container needs at least 7 megabytes"),
     ],
 )

@@ -129,9 +129,9 @@ def test_a_build_is_refused_where_nothing_builds() -> None:
 def test_a_look_alike_is_named_in_a_refusal_and_in_no_warning() -> None:
     bundle = loaded(WEB % "domainname: a\u2013b, restart: on\u2013failure")
     assert bundle.warnings == [
-        "compose.yaml:1 services.web.domainname is not kept: write the whole name as  hostname"
+        "compose.yaml:1 services.web.domainname is ignored: write the whole name as  hostname"
     ]
-    assert bundle.faults[0].refusal().endswith("it has U+2013 (en dash): type it anew")
+    assert bundle.faults[0].refusal().endswith("it has U+2013 (en dash): type it again")
 
 
 def test_manifests_become_a_request_for_each_namespace() -> None:

@@ -65,7 +65,8 @@ def test_a_device_has_its_class(kind, cores, memory, node_class):
 
 def test_the_reason_names_what_was_judged():
     assert classified("virtual_machine", 1, 2.05).reason == (
-        "virtual_machine with 1 core and 2.05 GB; judged by size: it is smaller than 4 cores and 7.5 GB"
+        "virtual_machine with 1 core and 2.05 GB; judged by size: it has fewer than 4 cores or less than 7.5"
+        " GB of memory"
     )
     assert classified("laptop", 8, None).reason.startswith(
         "laptop with 8 cores and unknown memory; it is a laptop"

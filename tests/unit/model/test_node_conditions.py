@@ -15,8 +15,8 @@ def test_every_ailment_has_a_meaning_and_a_remedy():
 
 def test_the_worst_is_told_first_and_its_remedy_alone():
     words = ("disk-nearly-full", "disk-read-only")
-    assert explain(words) == "its disk is read-only, so it gets no new work; its disk is nearly full"
-    assert advice(words).startswith("look into its system log")
+    assert explain(words) == "its disk is read-only, so it gets no new workloads; its disk is nearly full"
+    assert advice(words).startswith("check its system log")
     assert explain(()) == advice(()) == ""
 
 

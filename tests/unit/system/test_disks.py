@@ -18,7 +18,7 @@ MACHINES = {
     "a share": ([ROOT, Mount("/", "/mnt/usb", "nfs4", "nas:/export")], [ROOT]),
     "a bind": ([ROOT, Mount("/data/disk", "/mnt/usb", "ext4", "/dev/sdb1")], [ROOT]),
     "below another disk": ([ROOT, USB._replace(point="/mnt"), USB], [ROOT, USB._replace(point="/mnt")]),
-    "a unit of systemd": ([ROOT, USB], [ROOT, ROOT._replace(root="/mnt/usb", point="/mnt/usb")]),
+    "a systemd unit": ([ROOT, USB], [ROOT, ROOT._replace(root="/mnt/usb", point="/mnt/usb")]),
     "btrfs": (
         [Mount("/@", "/", "btrfs", "/dev/sda1"), Mount("/@usb", "/mnt/usb", "btrfs", "/dev/sda1")],
         [Mount("/@", "/", "btrfs", "/dev/sda1"), Mount("/@/mnt/usb", "/mnt/usb", "btrfs", "/dev/sda1")],

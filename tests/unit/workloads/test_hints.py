@@ -43,7 +43,7 @@ def test_a_directory_that_is_closed_to_users_of_their_own_is_named(place: Path) 
 
 def test_a_home_with_the_agents_data_is_lent_by_the_directories_in_it(place: Path) -> None:
     make(place, "home/main.py", "home/state/work/file")
-    why = f"{place}/home holds this agent's data: lend directories in it by SWARM_READABLE_DIRS"
+    why = f"{place}/home holds this agent's data: share directories in it by SWARM_READABLE_DIRS"
     for word in (f"{place}/home", f"{place}/home/main.py"):
         readable, own = ["/usr", f"{place}/home/main.py"], f"{place}/home/state/work"
         assert why_closed(["python3", word], readable, own, own_user=False) == why
@@ -79,7 +79,7 @@ def test_a_variable_is_told_by_its_name_since_its_value_may_be_a_secret(place: P
     make(place, "home/file")
     env = {"HOME": f"{place}/work", "DB": f"{place}/home/file?password=1234", "KEY": f"{place}/home/file"}
     why = why_variable_closed(env, ["/usr"], f"{place}/work", own_user=False)
-    assert why == "workloads may not read what $DB names; SWARM_READABLE_DIRS lends it"
+    assert why == "workloads may not read what $DB names; SWARM_READABLE_DIRS shares it"
     assert why_variable_closed({"HOME": f"{place}/work"}, ["/usr"], f"{place}/work", own_user=True) == ""
 
 
@@ -100,7 +100,7 @@ def not_started(program: object, path: str = "", *, own_user: bool = True, missi
     ("text", "why"),
     [
         ("#!/no/such -x\n", "{} names the interpreter /no/such, which does not exist"),
-        ("#!/bin/sh\r\ndate\r\n", "the lines of {} end as on Windows; dos2unix mends that"),
+        ("#!/bin/sh\r\ndate\r\n", "{} has Windows line endings; dos2unix fixes that"),
         ("date\n", "{} does not begin with a line that names its interpreter, such as #!/bin/sh"),
         ("", "{} does not begin with a line that names its interpreter, such as #!/bin/sh"),
         ("\ufeff#!/bin/sh\ndate\n", "{} begins with a mark of its encoding; save it as UTF-8 without one"),
@@ -117,7 +117,7 @@ def test_what_is_wrong_with_a_program_is_told(place: Path, text: str, why: str) 
 @pytest.mark.parametrize("command", ["{0}", "sh {0}", "sh -c {0}", "/usr/bin/env {0}", "timeout 5 {0}"])
 def test_a_script_that_starts_and_then_trips_over_its_line_ends_is_told(place: Path, command: str) -> None:
     script = program(place / "tool", "#!/usr/bin/env python3\r\nprint()\r\n")
-    why = f"the lines of {script} end as on Windows; dos2unix mends that"
+    why = f"{script} has Windows line endings; dos2unix fixes that"
     expected = "" if command.startswith("timeout") else why
     assert why_misread(command.format(script).split(), os.defpath) == expected
     script.write_text("#!/bin/sh\ndate\n")
@@ -135,7 +135,7 @@ def test_files_of_a_workload_are_looked_for_where_it_runs(place: Path) -> None:
         (["sh", "../other.sh", "/etc/passwd"], ["sh", "../other.sh", "/etc/passwd"]),
     ):
         assert placed(command, str(place)) == meant
-    assert "as on Windows" in why_misread(placed(["sh", "./job.sh"], str(place)), os.defpath)
+    assert "has Windows" in why_misread(placed(["sh", "./job.sh"], str(place)), os.defpath)
 
 
 def test_a_program_for_another_processor_is_told_from_one_that_does_not_run(place: Path) -> None:
@@ -146,7 +146,7 @@ def test_a_program_for_another_processor_is_told_from_one_that_does_not_run(plac
         head = b"\x7fELF\x02\x01\x01" + bytes(9) + b"\x02\x00" + number.to_bytes(2, "little")
         tool = program(place / "tool")
         tool.write_bytes(head)
-        why = f"{tool} was made for {name} processors, and this one is {os.uname().machine}"
+        why = f"{tool} was built for the {name} architecture, but this node is {os.uname().machine}"
         assert not_started(tool) == (why if is_foreign else "")
 
 
@@ -158,7 +158,7 @@ def test_a_program_that_may_not_be_run_is_told_with_what_is_in_the_way(place: Pa
     assert not_started(script) == shut
     assert not_started(script, own_user=False) == ""
     script.chmod(0o644)
-    assert not_started(script) == f"{script} is not executable; chmod +x mends that"
+    assert not_started(script) == f"{script} is not executable; chmod +x fixes that"
     assert "is a directory" in not_started(place)
 
 

@@ -113,8 +113,8 @@ IMAGE = {"kind": "container", "image": "train"}
     ("fields", "fault"),
     [
         ({"outputs": ["./model.pt", "plots/"]}, ""),
-        ({"outputs": ["../journal"]}, "no file or folder below"),
-        ({"outputs": ["."]}, "no file or folder below"),
+        ({"outputs": ["../journal"]}, "not a file or folder below"),
+        ({"outputs": ["."]}, "not a file or folder below"),
         ({"outputs": ["/etc/shadow"]}, "not relative"),
         ({"outputs": ["*.pt"]}, "patterns"),
         ({"outputs": ["out", "./out/a"]}, "overlaps 'out'"),

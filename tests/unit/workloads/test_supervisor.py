@@ -712,7 +712,7 @@ def test_output_of_what_goes_on_with_the_next_agent_is_there_with_its_runs(tmp_p
         assert await told(scene) == again
         await scene.crash()
         await scene.until(lambda: len(scene.processes.started) == 1)
-        killed = b"the agent was killed, and it with the agent; the last it wrote may be missing"
+        killed = b"the agent was killed, and it with the agent; its last log lines may be missing"
         assert await told(scene) == [*again, (LineKind.NOTE, killed), hello]
 
     play(tmp_path, act)

@@ -46,9 +46,17 @@ def add_cp(parser: Parser) -> None:
         help="what to copy, and where to; NAME:PATH is inside a workload, - is a tar archive in a pipe",
     )
     parser.add_argument(
-        "--replica", type=whole, metavar="N", help="which replica or task (the first that runs)"
+        "--replica",
+        type=whole,
+        metavar="N",
+        help="the replica or task to use (default: the first running one)",
     )
-    parser.add_argument("-r", "-R", action="store_true", help="as for cp; folders are copied without it too")
+    parser.add_argument(
+        "-r",
+        "-R",
+        action="store_true",
+        help="accepted for compatibility with cp; folders are always copied recursively",
+    )
     parser.set_defaults(run=copy)
 
 
@@ -67,7 +75,9 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         if (descriptor := output_descriptor_of(target)) is not None:
             return _download_stream(opens, target, descriptor, render)
         refuse_target(target, len(sources))
-        with _explaining(render, f"what is in {target} of it is whole, and the rest is missing"):
+        with _explaining(
+            render, f"the files already copied to {target} are complete, and the rest is missing"
+        ):
             return max(_download(open_remote, target, render) for open_remote in opens)
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
     if destination is not None and places:

@@ -34,9 +34,9 @@ def add_deploy(parser: Parser) -> None:
         "file",
         nargs="*",
         metavar="FILE",
-        help="YAML, JSON or TOML, a Compose file, or files and folders with manifests of Kubernetes; - for "
-        "stdin. Later Compose files override earlier ones. "
-        "Without a name, the Compose file of this folder",
+        help="a deploy file (YAML, JSON or TOML), a Compose file, or files and folders with Kubernetes"
+        " manifests; - for stdin. Later Compose files override earlier ones. The default is the Compose"
+        " file in the current folder",
     )
     parser.add_argument(
         "--dry-run", action="store_true", help="only show what would change, and on which nodes"
@@ -44,7 +44,7 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--prune",
         action="store_true",
-        help="stop workloads of the application that are no longer in the file",
+        help="stop workloads of the app that are no longer in the file",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the file"
@@ -53,9 +53,8 @@ def add_deploy(parser: Parser) -> None:
         "--without",
         metavar="KEYS",
         default="",
-        help="leave out what the cluster refuses of these keys of a Compose file, such as "
-        "privileged,cap_add, or of these fields and kinds of manifests. The name of a service leaves "
-        "out that service",
+        help="skip the unsupported parts of these Compose keys (such as privileged,cap_add), or of these"
+        " Kubernetes fields and kinds. A service's name skips that service",
     )
     parser.add_argument(
         "--privileged",
@@ -82,7 +81,7 @@ def add_deploy(parser: Parser) -> None:
         help="with --use-shared, use this folder as it is, without the data of the volume; may be repeated",
     )
     parser.add_argument(
-        "--namespace", "-n", metavar="NAME", help="the application of manifests that name no namespace"
+        "--namespace", "-n", metavar="NAME", help="the app of manifests that name no namespace"
     )
     parser.add_argument(
         "--together",
@@ -100,7 +99,9 @@ def add_deploy(parser: Parser) -> None:
         help="take the project over from Docker Compose on this machine, with its data",
     )
     parser.add_argument(
-        "--replace", action="store_true", help="with --adopt: destroy the data that it has here"
+        "--replace",
+        action="store_true",
+        help="with --adopt: overwrite the app's existing data in the cluster",
     )
     parser.add_argument(
         "--in-place",
@@ -112,19 +113,24 @@ def add_deploy(parser: Parser) -> None:
         action="append",
         default=[],
         metavar="VOLUME",
-        help="replace the files that both you and a service have changed in this folder's volume by yours",
+        help="in this folder's volume, overwrite files that both you and a service have changed with your"
+        " version",
     )
     parser.add_argument(
-        "--pull", action="store_true", help="fetch what the tags of images mean now, and update what changed"
+        "--pull",
+        action="store_true",
+        help="pull the latest image for each tag, and update the services whose image changed",
     )
     parser.add_argument(
         "--every",
         metavar="TIME",
-        help="let the cluster pull by itself from now on: night, hour, day, week, a schedule such as "
-        "'30 2 * * sat', or off",
+        help="pull new images automatically: night, hour, day, week, a schedule such as '30 2 * * sat', or"
+        " off",
     )
-    parser.add_argument("--timezone", metavar="ZONE", help="whose clock --every means (this machine's)")
-    parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time and exit with 7")
+    parser.add_argument(
+        "--timezone", metavar="ZONE", help="the time zone of --every (default: this machine's)"
+    )
+    parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time and exit with code 7")
     add_output(parser, ("table", "json", "name"))
     parser.set_defaults(run=deploy)
 
@@ -171,11 +177,11 @@ def _report(
     try:
         return follow_changes(view.items, api, render, limit_s)
     except KeyboardInterrupt:
-        render.say("the deployment goes on without being watched; look: stratoswarm ps")
+        render.say("the deployment continues in the background; to check on it, run  stratoswarm ps")
         raise
     except SwarmletError as failure:
         if failure.code in _AWAY:
-            render.say("the deployment was accepted, and goes on as soon as the coordinator is back")
+            render.say("the deployment was accepted, and continues as soon as the coordinator is back")
         raise
 
 

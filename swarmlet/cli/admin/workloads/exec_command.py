@@ -31,12 +31,14 @@ def add_exec(parser: Parser) -> None:
     parser.takes_command = True
     parser.equivalents = foreign_commands.EXEC
     parser.add_argument("workload", help="name or id of the workload")
-    parser.add_argument("words", nargs="*", metavar="COMMAND", help="what to run; put it after  --")
+    parser.add_argument("words", nargs="*", metavar="COMMAND", help="the command to run; put it after  --")
+    parser.add_argument("--interactive", "-i", action="store_true", help="pass standard input to the command")
     parser.add_argument(
-        "--interactive", "-i", action="store_true", help="pass on what is typed or piped in here"
+        "--tty", "-t", action="store_true", help="allocate a terminal, for example for a shell"
     )
-    parser.add_argument("--tty", "-t", action="store_true", help="give it a terminal, as a shell wants")
-    parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that runs)")
+    parser.add_argument(
+        "--replica", type=whole, metavar="N", help="the replica to use (default: the first running one)"
+    )
     parser.set_defaults(run=execute)
 
 

@@ -107,7 +107,7 @@ def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
     image = ", ".join(filter(None, (pulled.digest and f"sha256:{pulled.digest[:12]}", asked)))
     is_waiting = item.update is not None and item.update.opens_ms is not None
     is_refused = pulled.tried not in {"", pulled.digest} and not is_waiting
-    refused = f"not sha256:{pulled.tried[:12]} again, which was taken back" if is_refused else ""
+    refused = f"not sha256:{pulled.tried[:12]} again, which was rolled back" if is_refused else ""
     times = "; ".join(filter(None, (f"at {pulled.every} ({pulled.timezone})", refused, pulled.trouble)))
     return [*([("image", image)] if image else ()), *([("pulls", times)] if pulled.every else ())]
 
@@ -142,9 +142,7 @@ def add_stop(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("workload", nargs="*", help="name, id or an unambiguous prefix")
     add_app(parser, "stop all workloads of")
-    parser.add_argument(
-        "--no-wait", action="store_true", help="return at once, without waiting until it has ended"
-    )
+    parser.add_argument("--no-wait", action="store_true", help="do not wait until the workload has stopped")
     parser.set_defaults(run=stop)
 
 
@@ -152,7 +150,8 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Stop workloads, and wait until they have ended."""
     if not args.workload and not args.app:
         raise usage_error(
-            "nothing says what to stop", "stratoswarm stop NAME,  or  stop --app APP  for all of it"
+            "no workload or app was given to stop",
+            "stratoswarm stop NAME,  or  stop --app APP  for all of it",
         )
     items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]
@@ -181,7 +180,7 @@ def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> No
     render.out(item.name)
     if item.state is WorkloadState.STOPPING and wait.is_over(item):
         render.say(
-            f"{item.name} is stopping: {item.reason}, and may go on running there until that node is back;"
+            f"{item.name} is stopping: {item.reason}, and may keep running there until that node is back;"
             " next: stratoswarm nodes ls"
         )
     else:

@@ -35,22 +35,26 @@ def add_logs(parser: Parser) -> None:
     parser.add_argument("workload", nargs="?", help="name, id or an unambiguous prefix")
     add_app(parser, "show the output of all workloads of")
     add_range(parser)
-    parser.add_argument("--replica", type=whole, metavar="N", help="show only this replica (all of them)")
+    parser.add_argument(
+        "--replica", type=whole, metavar="N", help="show only this replica (default: all of them)"
+    )
     parser.add_argument(
         "--previous", "-p", action="store_true",
-        help="show what the version wrote that failed and was taken back, or else what ended before",
+        help="show the logs of the version that was rolled back, or else of the previous run",
     )  # fmt: skip
     parser.set_defaults(run=logs)
 
 
 def add_range(parser: Parser) -> None:
     """Add the options that say which part of an output to show."""
-    parser.add_argument("--follow", "-f", action="store_true", help="keep showing new output")
+    parser.add_argument("--follow", "-f", action="store_true", help="follow the logs")
     parser.add_argument(
         "--tail", "-n", type=_tail, metavar="N", help="start with the last N lines, of each replica"
     )
     parser.add_argument(
-        "--since", metavar="TIME", help="leave out what is older: 10m, or a time such as 2026-08-01T15:30"
+        "--since",
+        metavar="TIME",
+        help="show only logs newer than this: 10m, or a time such as 2026-08-01T15:30",
     )
     parser.add_argument("--timestamps", "-t", action="store_true", help="show when each line was written")
 
@@ -67,7 +71,7 @@ def node_logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what the agent on a node logged."""
     writer = Writer(timestamps=args.timestamps, ours=True)
     if show_lines(partial(api.nodes.lines, args.node), range_of(args), writer, render):
-        render.say(f"the agent on {args.node} has logged nothing of that")
+        render.say(f"the agent on {args.node} has no matching log lines")
     return Exit.DONE
 
 
@@ -143,10 +147,10 @@ def _why_silent(workload: WorkloadView, since: str | None) -> str:
 def _previous(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the output of a replica that has ended."""
     if args.follow or args.timestamps or args.since is not None:
-        detail = "--previous shows all that an ended replica wrote; it takes no -f, -t or --since"
+        detail = "--previous shows the whole log of a replica that has exited; it takes no -f, -t or --since"
         raise usage_error(detail, f"stratoswarm logs --previous {args.workload}")
     if _show_text(api, args.workload, {"previous": "true", **_query(args)}, render):
-        render.say(f"it wrote nothing; what became of it: stratoswarm inspect {args.workload}")
+        render.say(f"there are no logs; for the workload's status, run  stratoswarm inspect {args.workload}")
     return Exit.DONE
 
 
@@ -203,7 +207,7 @@ def _follow_successors(api: Api, item: WorkloadView, render: Renderer) -> None:
             time.sleep(_LOOK_S)
             continue
         shown.add(successor.assignment_id)
-        render.say(f"{item.name} goes on on {successor.node}")
+        render.say(f"{item.name} continues on {successor.node}")
         _show_text(api, item.workload_id, {"follow": "true", "replica": str(successor.replica)}, render)
 
 

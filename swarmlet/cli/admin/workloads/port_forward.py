@@ -35,10 +35,14 @@ def add_port_forward(parser: Parser) -> None:
         "ports",
         nargs="?",
         metavar="[LOCAL:]PORT",
-        help="port of the workload, and the one here (the same); without any the workload's own",
+        help="the workload's port, with an optional local port (default: the workload's own port for both)",
     )
-    parser.add_argument("--replica", type=whole, metavar="N", help="which replica (the first that is well)")
-    parser.add_argument("--address", default="127.0.0.1", help="address to listen on here (127.0.0.1)")
+    parser.add_argument(
+        "--replica", type=whole, metavar="N", help="the replica to use (default: the first healthy one)"
+    )
+    parser.add_argument(
+        "--address", default="127.0.0.1", help="address to listen on here (default: 127.0.0.1)"
+    )
     parser.set_defaults(run=port_forward)
 
 
@@ -70,7 +74,7 @@ def _ports(text: str | None) -> tuple[int | None, int | None]:
     parsed = _PORTS.match(text)
     numbers = [] if parsed is None else [int(number) for number in parsed.groups() if number]
     if parsed is None or any(number > 65535 for number in numbers) or numbers[-1:] == [0]:
-        raise usage_error(f"{text[:40]!r} is no port", "write 8000, or 9000:8000")
+        raise usage_error(f"{text[:40]!r} is not a port", "write 8000, or 9000:8000")
     return (None if parsed[1] is None else int(parsed[1] or 0)), int(parsed[2])
 
 

@@ -33,7 +33,7 @@ def add_ps(parser: Parser) -> None:
         "--watch",
         "-w",
         action="store_true",
-        help="look every second and print the list again when it has changed",
+        help="refresh the list whenever it changes",
     )
     add_app(parser, "show only the workloads of")
     add_output(parser)

@@ -22,7 +22,7 @@ def add_rebalance(parser: Parser) -> None:
     parser.add_argument(
         "workload",
         nargs="*",
-        help="name, id or an unambiguous prefix (without it: all that run with  --restart always)",
+        help="name, id or an unambiguous prefix (default: all that run with  --restart always)",
     )
     parser.set_defaults(run=rebalance)
 
@@ -35,7 +35,7 @@ def rebalance(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     names = args.workload or _services(api, render)
     moved = sum(_spread(api, name, render) for name in names)
     if not moved:
-        render.say("nothing to move: no other node suits this work better")
+        render.say("nothing to move: no other node suits these workloads better")
     return Exit.DONE
 
 

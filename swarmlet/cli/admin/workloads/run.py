@@ -51,21 +51,21 @@ def add_run(parser: Parser) -> None:
     parser.add_argument(
         "--no-deps", action="store_true", help="with --like: start and wait for no other service"
     )
-    parser.add_argument("--no-tty", "-T", action="store_true", help="with --like: give it no terminal")
+    parser.add_argument("--no-tty", "-T", action="store_true", help="with --like: do not allocate a terminal")
     parser.add_argument(
-        "--wait", action="store_true", help="wait until it has ended and exit with its exit code"
+        "--wait", action="store_true", help="wait until the workload exits, and return its exit code"
     )
     parser.add_argument(
         "--attach", "-a", action="store_true",
-        help="as --wait, and show its output meanwhile; Ctrl-C stops it",
+        help="like --wait, but also show the workload's output; Ctrl-C stops the workload",
     )  # fmt: skip
     parser.add_argument(
         "--timeout",
         metavar="TIME",
-        help="with --wait or --attach: stop waiting after this time and exit with 7",
+        help="with --wait or --attach: stop waiting after this time and exit with code 7",
     )
     parser.add_argument(
-        "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted it"
+        "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the workload"
     )
     parser.add_argument(
         "--dry-run", action="store_true", help="only check the workload, and show on which nodes it would run"
@@ -180,7 +180,7 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         )
     waits = "--attach" if args.attach else "--wait" if args.wait else ""
     if waits and args.schedule is not None:
-        detail = f"{waits} waits for an end, and a schedule has none"
+        detail = f"{waits} waits for the workload to finish, and a scheduled workload never does"
         raise usage_error(detail, f"leave {waits} out; stratoswarm ps  shows the next run")
     if args.attach and (args.detach or args.output != "table"):
         other = "--detach" if args.detach else "--output"

@@ -26,7 +26,10 @@ def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list
     """Run the command and return its exit code; ``options`` are those of ``run``."""
     for option in options:
         if option.dest not in _TAKEN and getattr(args, option.dest) != option.default:
-            detail = f"{option.option_strings[0]} does not go with --like, which takes that from the service"
+            detail = (
+                f"{option.option_strings[0]} cannot be combined with --like, which takes that from the"
+                " service"
+            )
             raise usage_error(detail, "leave it out; --env, --env-file, --user and --entrypoint work")
     has_terminal = sys.stdin.isatty() and sys.stdout.isatty() and not args.no_tty
     request = OneOffRequest(

@@ -56,16 +56,16 @@ def add_options(parser: Parser) -> None:
         "--requirements",
         **_MANY,
         metavar="FILE|PACKAGE",
-        help="Python packages for it: a requirements.txt, or one such as smbus2==0.5.0 (repeat for more)",
+        help="Python packages to install: a requirements.txt, or one such as smbus2==0.5.0 (repeat for more)",
     )
     add(
         "--python-version",
         type=_python_version,
         metavar="3.N",
-        help="the version of Python for it, which is brought to nodes that lack it",
+        help="the Python version to use; it is sent to nodes that do not have it",
     )
-    add("--name", help="name of the workload (without it the cluster makes one up)")
-    add("--replicas", **_COUNT, default=1, help="how many copies to run (1)")
+    add("--name", help="name of the workload (default: a generated name)")
+    add("--replicas", **_COUNT, default=1, help="how many replicas to run (default: 1)")
     add("--node-type", metavar="CLASS", help="run only on nodes of this class")
     add(
         "--constraint",
@@ -73,21 +73,27 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_pasted,
         metavar="EXPR",
-        help="run only on nodes like this: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
+        help="run only on nodes that match: zone==garden, arch!=armv7, 'name==pi-*' (repeat for more)",
     )
     add(
         "--spread-by",
         **_MANY,
         metavar="LABEL",
-        help="give the nodes with each value of this label equally many replicas (repeat for levels)",
+        help="spread replicas evenly over the values of this node label (repeat for more levels)",
     )
-    add("--cpu", dest="resources.cpu", type=number, metavar="CORES", help="cores each replica may use")
+    add(
+        "--cpu",
+        dest="resources.cpu",
+        type=number,
+        metavar="CORES",
+        help="the CPU limit of each replica, in cores",
+    )
     add(
         "--memory",
         dest="resources.memory_mb",
         type=parse_memory,
         metavar="SIZE",
-        help="memory each replica may use: 256m, 1g",
+        help="the memory limit of each replica: 256m, 1g",
     )
     add(
         "--env",
@@ -106,12 +112,13 @@ def add_options(parser: Parser) -> None:
         "--restart",
         type=_restart,
         choices=[str(policy) for policy in RestartPolicy],
-        help="whether to start it again when it ends (never)",
+        help="whether to restart the workload when it exits (default: never)",
     )
     add(
         "--on-partition",
         choices=[str(reaction) for reaction in OnPartition],
-        help="what a node does with it that loses the cluster: keep it running or stop it (keep)",
+        help="whether a node keeps or stops the workload when it loses contact with the cluster (default:"
+        " keep)",
     )
     _add_purpose(parser)
     add(
@@ -123,14 +130,14 @@ def add_options(parser: Parser) -> None:
         "--file",
         **_MANY,
         metavar="PATH[:TARGET]",
-        help="a file or folder from this machine that it finds in its directory, or at TARGET below it "
-        "(repeat for more)",
+        help="copy a local file or folder into the workload's directory, or to TARGET below it (repeat for"
+        " more)",
     )
     add(
         "--port",
         type=whole,
         metavar="PORT",
-        help="the port on which its program listens (SWARM_PORT); to open it to others see --publish",
+        help="the port on which the workload listens (SWARM_PORT); to open it to others see --publish",
     )
     add(
         "--publish",
@@ -139,8 +146,8 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_port,
         metavar="[PUBLISHED:]PORT",
-        help="pass a port of the coordinator on to this port of the replicas that are well (repeat for more);"
-        " a port of the node itself is  host:  in a deploy file",
+        help="forward a port of the coordinator to this port of the healthy replicas (repeat for more); for"
+        " a port on the node itself, use  host:  in a deploy file",
     )
     add(
         "--domain",
@@ -148,8 +155,8 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_domain,
         metavar="NAME[:PORT][/PATH]",
-        help="run it as a service that visitors reach under this name by HTTPS; PORT is that of its program "
-        "(repeat for more)",
+        help="run as a service and serve it on this domain with HTTPS; PORT is the port that it listens on"
+        " (repeat for more)",
     )
     add(
         "--entrypoint",
@@ -170,13 +177,13 @@ def add_options(parser: Parser) -> None:
         "--stop-signal",
         type=lambda name: name.upper().removeprefix("SIG"),
         metavar="SIGNAL",
-        help="the signal that asks a container to end (TERM)",
+        help="the signal that stops the container (default: TERM)",
     )
     add(
         "--logs-keep",
         dest="logs.keep_s",
         **_TIME,
-        help="keep its output at the coordinator for this time, such as 7d",
+        help="store the logs on the coordinator for this long, such as 7d",
     )
     add(
         "--device",
@@ -184,22 +191,22 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_device,
         metavar="NAME",
-        help="a device of its node that it may use: i2c, gpio, serial, what its owner calls it, or its path; "
-        "for a container also PATH:/dev/PATH (repeat for more)",
+        help="a host device that the workload may use: i2c, gpio, serial, a name from SWARM_DEVICES, or a"
+        " path; for a container also PATH:/dev/PATH (repeat for more)",
     )
     add(
         "--gpus",
         dest="resources.gpus",
         type=gpus,
         metavar="N",
-        help="how many GPUs each replica has to itself (0)",
+        help="how many GPUs each replica has to itself (default: 0)",
     )
     add(
         "--secret",
         dest="secrets",
         **_MANY,
         metavar="NAME[:PATH]",
-        help="a secret of the cluster that it finds as a file in $SWARM_SECRETS or at PATH (repeat for more)",
+        help="provide a secret as a file in $SWARM_SECRETS or at PATH (repeat for more)",
     )
     add(
         "--secret-env",
@@ -211,7 +218,7 @@ def add_options(parser: Parser) -> None:
         "--before",
         **_MANY,
         metavar="COMMAND",
-        help="a shell command that has to end well before each start (repeat for more)",
+        help="a shell command that must succeed before each start (repeat for more)",
     )
     add(
         "--volume",
@@ -220,7 +227,7 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_volume,
         metavar="NAME:PATH",
-        help="a directory that outlives it and stays on its node (repeat for more)",
+        help="a persistent volume, stored on the workload's node (repeat for more)",
     )
     add(
         "--folder",
@@ -228,28 +235,27 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_folder,
         metavar="NAME:PATH",
-        help="a folder of its node that the owner lends, for a container; with :ro it only reads (repeat "
-        "for more)",
+        help="mount a shared host folder in the container; :ro makes it read-only (repeat for more)",
     )
     _add_times(parser)
     add(
         "--isolation",
         choices=[str(one) for one in Isolation],
-        help="strict: run it only where the kernel enforces all of its sandbox",
+        help="strict: run only on nodes whose kernel enforces the whole sandbox",
     )
     add(
         "--network",
         type=_network,
         metavar="none|host",
-        help="none: let it reach nothing but itself; host: give a container the network of its node, if the "
-        "owner allows it",
+        help="none: disable networking; host: give a container the network of its node, if the owner allows"
+        " it",
     )
     _add_health(parser)
     add(
         "--stop-grace",
         dest="stop_grace_s",
         **_TIME,
-        help="how long it has to end when you stop it, before the node kills it (10s)",
+        help="how long to wait for the workload to stop before killing it (default: 10s)",
     )
 
 
@@ -258,8 +264,8 @@ def _add_purpose(parser: Parser) -> None:
     mode.add_argument(
         "--mode",
         choices=[str(one) for one in Mode],
-        help="how to run it: as a service, a batch of tasks, a daemon (on every node, as --global), a "
-        "singleton that never runs twice, or by a schedule (without it --restart decides)",
+        help="how to run the workload: as a service, a batch of tasks, a daemon (on every node, as"
+        " --global), a singleton that never runs twice, or by a schedule (default: --restart decides)",
     )
     mode.add_argument(
         "--global",
@@ -271,22 +277,23 @@ def _add_purpose(parser: Parser) -> None:
     mode.add_argument(
         "--count", **_COUNT, help="run a batch of N tasks; each finds its number in SWARM_INDEX"
     )
-    add("--parallel", **_COUNT, help="how many tasks to run at a time (as many as fit)")
-    add("--retries", **_COUNT, help="how often to run a failed task again (0)")
-    add("--deadline", dest="deadline_s", **_TIME, help="the most time a task may take; then it has failed")
+    add("--parallel", **_COUNT, help="how many tasks to run at a time (default: as many as fit)")
+    add("--retries", **_COUNT, help="how often to run a failed task again (default: 0)")
+    add("--deadline", dest="deadline_s", **_TIME, help="the time limit after which a task fails")
     add(
         "--outputs",
         **_MANY,
         metavar="PATH",
-        help="a file or folder that the node keeps after a task ends, for  stratoswarm cp  (repeat for more)",
+        help="a file or folder that the node keeps after a task exits, for  stratoswarm cp  (repeat for"
+        " more)",
     )
     add(
         "--outputs-keep",
         dest="outputs_keep_s",
         **_TIME,
-        help="how long the node keeps them, at most 7d (24h)",
+        help="how long the node keeps the output files, at most 7d (default: 24h)",
     )
-    add("--priority", **_COUNT, help="waiting work with a higher number starts first (0)")
+    add("--priority", **_COUNT, help="pending workloads with a higher priority start first (default: 0)")
 
 
 def _add_times(parser: Parser) -> None:
@@ -295,38 +302,43 @@ def _add_times(parser: Parser) -> None:
         "--schedule",
         type=_schedule,
         metavar="CRON",
-        help="run it at these times, such as '30 4 * * *' for every day at 4:30",
+        help="run on this cron schedule, such as '30 4 * * *' for every day at 4:30",
     )
-    add("--timezone", metavar="ZONE", help="whose clock --schedule and --update-window mean (UTC)")
+    add("--timezone", metavar="ZONE", help="the time zone of --schedule and --update-window (default: UTC)")
     add(
         "--update-window",
         dest="update.window",
         metavar="HOURS",
-        help="exchange replicas for those of a later version in these hours only: 'Mon-Fri 02:00-05:00'",
+        help="roll out updates only in this time window: 'Mon-Fri 02:00-05:00'",
     )
     add(
         "--overlap",
         choices=[str(one) for one in Overlap],
-        help="what becomes of a run whose time comes while the last one goes on (skip)",
+        help="what to do when a run is due while the previous one is still running (default: skip)",
     )
 
 
 def _add_health(parser: Parser) -> None:
     add = parser.add_argument
-    add("--health-http", dest="health.http", metavar="PATH", help="healthy while this path answers")
+    add(
+        "--health-http",
+        dest="health.http",
+        metavar="PATH",
+        help="check health with an HTTP request to this path",
+    )
     add(
         "--health-tcp",
         dest="health.tcp",
         action="store_true",
         default=None,
-        help="healthy while its port accepts connections",
+        help="check health by connecting to the workload's port",
     )
     add(
         "--health-grpc",
         dest="health.grpc",
         action="store_true",
         default=None,
-        help="healthy while the gRPC health service at its port answers SERVING",
+        help="check health with the gRPC health service on the workload's port",
     )
     add(
         "--health-service",
@@ -339,26 +351,31 @@ def _add_health(parser: Parser) -> None:
         dest="health.command",
         type=lambda text: ("/bin/sh", "-c", text),
         metavar="COMMAND",
-        help="healthy while this command, run inside it, exits with 0",
+        help="check health by running this command in the replica; exit code 0 means healthy",
     )
-    add("--health-interval", dest="health.every_s", **_TIME, help="time between two health checks (10s)")
+    add(
+        "--health-interval",
+        dest="health.every_s",
+        **_TIME,
+        help="time between two health checks (default: 10s)",
+    )
     add(
         "--health-timeout",
         dest="health.timeout_s",
         **_TIME,
-        help="the most time a health check may take (3s)",
+        help="the timeout of a health check (default: 3s)",
     )
     add(
         "--health-retries",
         dest="health.retries",
         **_COUNT,
-        help="failed health checks before it starts again (3)",
+        help="the number of failed health checks before the replica restarts (default: 3)",
     )
     add(
         "--health-start-period",
         dest="health.start_s",
         **_TIME,
-        help="time that it may take to become healthy (30s)",
+        help="how long a new replica may take to become healthy (default: 30s)",
     )
 
 
@@ -386,7 +403,7 @@ def gpus(text: str) -> int:
     """
     if re.match(r"all\Z|\W*(device|count)=", text):
         raise argparse.ArgumentTypeError(
-            f"{text[:40]!r} is no number. Nodes choose among their free GPUs, so say how many: --gpus 1"
+            f"{text[:40]!r} is not a number. Nodes choose among their free GPUs, so say how many: --gpus 1"
         )
     return whole(text)
 
@@ -469,7 +486,7 @@ def _volume(text: str) -> Volume:
     except ValueError as fault:
         source, _, target = text.partition(":")
         hint = (
-            "--file PATH  brings files of here" if text.startswith(("/", ".", "~")) else "--volume data:/data"
+            "--file PATH  uploads local files" if text.startswith(("/", ".", "~")) else "--volume data:/data"
         )
         if source.startswith("/") and target:
             hint = (

@@ -72,7 +72,7 @@ def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
         raise usage_error(f"{option} is for Python programs", "--python SCRIPT")
     if args.python is not None and args.image is not None:
         words = shlex.join((args.image, *command))
-        detail = f"--python {args.python} needs no image, and its arguments stand after  --"
+        detail = f"--python {args.python} needs no image, and its arguments go after  --"
         raise usage_error(detail, f"stratoswarm run --python {args.python} -- {words}")
     if args.source is not None and (args.image is not None or args.python is not None):
         detail = f"--source {args.source} is a program, and the command names another one, too"

@@ -33,7 +33,9 @@ def _add_waiting(parser: Parser) -> None:
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the change"
     )
-    parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time; the change goes on")
+    parser.add_argument(
+        "--timeout", metavar="TIME", help="stop waiting after this time; the change continues"
+    )
 
 
 def _follow(item: WorkloadView, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
@@ -94,11 +96,11 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Replace every replica by a new one, as an update does: a few at a time."""
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
-        raise usage_error("nothing says what to restart", hint)
+        raise usage_error("no workload or app was given to restart", hint)
     members = applications.in_start_order(args.app, api)
     services = {item.name: item for item in members if not ends_by_itself(item.spec)}
     if not args.workload and not services:
-        raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
+        raise usage_error("that app has only tasks, and no services to restart", "stratoswarm trigger NAME")
 
     def renew(name: str) -> None:
         before = services.get(name)
@@ -117,7 +119,9 @@ def add_steer(parser: Parser, action: str) -> None:
     if action != UpdateAction.PAUSE:
         _add_waiting(parser)
     if action == UpdateAction.REVERT:
-        parser.add_argument("--to", type=whole, metavar="N", help="a version of  update history")
+        parser.add_argument(
+            "--to", type=whole, metavar="N", help="the version to roll back to; see  update history"
+        )
     parser.set_defaults(run=partial(steer, UpdateAction(action)))
 
 
@@ -211,7 +215,7 @@ def _status(item: WorkloadView) -> str:
         Phase.SETTLED: f"{item.name} runs version {update.version} {since}",
         Phase.CANARY: f"{item.name} tries version {update.version}: {progress}, {since}",
         Phase.ROLLING: f"{item.name} becomes version {update.version}: {progress}, {since}",
-        Phase.REVERTING: f"{item.name} goes back to version {update.version}: {progress}, {since}",
+        Phase.REVERTING: f"{item.name} is rolling back to version {update.version}: {progress}, {since}",
         Phase.PAUSED: f"the update of {item.name} is paused: {progress}, {since}",
     }[update.phase]
     waits = f"; {why_waiting(update)}" if update.why else ""
@@ -241,11 +245,11 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         elif ends_by_itself(item.spec):
             when = "runs again"
         elif replica is None:
-            when = "runs as soon as a node can take it"
+            when = "runs as soon as a node can run it"
         elif replica.node_state is not NodeState.READY:
             when = f"runs as soon as {replica.node} is back, which is {replica.node_state}"
         elif replica.state is AssignmentState.RUNNING:
-            when = f"runs again on {replica.node} when the run that goes on has ended"
+            when = f"runs again on {replica.node} when the current run has finished"
         else:
             when = f"runs now on {replica.node}"
         render.out(f"{item.name} {when}")
@@ -257,7 +261,7 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_migrate(parser: Parser) -> None:
     """Add the options of ``migrate``."""
     add_common(parser)
-    parser.add_argument("workload", help=f"{_WORKLOAD}; or an application that runs together")
+    parser.add_argument("workload", help=f"{_WORKLOAD}; or an app that runs together")
     parser.add_argument("--to", required=True, metavar="NODE", help="the node to move the replica to")
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="the replica to move (needed if there are several)"
@@ -265,7 +269,7 @@ def add_migrate(parser: Parser) -> None:
     parser.add_argument(
         "--leave-volumes",
         action="store_true",
-        help="leave the replica's volumes behind: it begins there with empty ones",
+        help="leave the replica's volumes behind: it starts on the new node with empty volumes",
     )
     _add_waiting(parser)
     parser.set_defaults(run=migrate)

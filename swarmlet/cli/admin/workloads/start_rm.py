@@ -18,14 +18,14 @@ from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
 from swarmlet.model.volume_list import VolumeView
 
-_APP = "the application, or a workload that belongs to none"
+_APP = "the app, or a workload that is not part of an app"
 
 
 def add_start(parser: Parser) -> None:
     """Add the options of ``start``."""
     add_common(parser)
     parser.add_argument("app", nargs="+", metavar="APP", help=_APP)
-    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until it runs")
+    parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the app is running")
     parser.set_defaults(run=start)
 
 

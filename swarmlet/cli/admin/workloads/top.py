@@ -25,7 +25,7 @@ def add_top(parser: Parser) -> None:
     """Add the arguments of ``top``."""
     add_common(parser)
     add_output(parser)
-    parser.add_argument("workload", nargs="?", help="name or id of the workload (all of them)")
+    parser.add_argument("workload", nargs="?", help="name or id of the workload (default: all of them)")
     parser.set_defaults(run=top)
 
 

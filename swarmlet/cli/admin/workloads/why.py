@@ -31,7 +31,9 @@ def add_why(parser: Parser) -> None:
     """Add the options of ``why``."""
     add_common(parser)
     parser.add_argument("workload", help="name, id or an unambiguous prefix")
-    parser.add_argument("replica", nargs="?", type=whole, help="the replica (without it all)")
+    parser.add_argument(
+        "replica", nargs="?", type=whole, help="the number of a replica (default: all replicas)"
+    )
     parser.set_defaults(run=why)
 
 
@@ -47,19 +49,22 @@ def about_network(network: NetworkView) -> Iterator[str]:
     """Yield the sentences about the names of a workload, and about its ports on nodes."""
     yield from map(about_domain, network.domains)
     if network.node_ports:
-        yield f"it is open on its nodes too: {on_nodes(network)}"
+        yield f"it is also published on its nodes: {on_nodes(network)}"
     for app, names in network.reached_by.items():
-        yield f"the workloads of {app} find it as {', '.join(names)}"
+        yield f"the workloads of {app} can reach it as {', '.join(names)}"
     for reach in network.reaches:
         other = reach.workload + ("" if reach.names == (reach.workload,) else f" as {', '.join(reach.names)}")
         ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
         place = reach.external or ports
         if reach.why and not reach.ports:
-            yield f"it does not reach {other}: {reach.why}"
+            yield f"it cannot reach {other}: {reach.why}"
         else:
             yield f"it reaches {other} at {place}" + (f" alone: {reach.why}" if reach.why else "")
     if network.reaches:
-        yield "it finds no other names, and other ports refuse it; other applications share names as  /NAME"
+        yield (
+            "it can reach only the service names and ports above; another app can share a service under a"
+            " name that starts with a slash:  /NAME"
+        )
     yield from network.problems
 
 
@@ -82,7 +87,7 @@ def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             render.out(line)
     _print_untested(api, render, shown if item.spec.kind.needs_engine else ())
     if len(shown) < len(wanted):
-        render.out(f"and {len(wanted) - len(shown)} more; to see one, stratoswarm why {item.name} N")
+        render.out(f"and {len(wanted) - len(shown)} more; to see one, run  stratoswarm why {item.name} N")
     if not wanted:
         render.out(_without_decision(item, args.replica))
     words = tables.words_in(item.reason, *(no.reason for decision in shown for no in decision.refused))
@@ -117,16 +122,18 @@ def explained(decision: PlacementView) -> list[str]:
     """Return the sentences about one replica."""
     lines = []
     if decision.node is None:
-        lines.append(f"replica {decision.replica} waits: no node can take it")
+        lines.append(f"replica {decision.replica} is pending: no node can run it")
     elif decision.scores and decision.scores[0].node != decision.node:
-        lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its application")
+        lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its app")
     elif decision.scores:
         best, *others = decision.scores
         lines.append(f"replica {decision.replica} is on {decision.node}: {_praise(best)}")
         if others:
             runner_up = max(others, key=lambda score: score.total)
             gap = best.total - runner_up.total
-            lines.append(f"  next best was {runner_up.node} ({gap:.2f} less: {_worse(best, runner_up)})")
+            lines.append(
+                f"  next best was {runner_up.node} ({gap:.2f} points less: {_worse(best, runner_up)})"
+            )
     else:
         lines.append(f"replica {decision.replica} is on {decision.node}")
     reasons: defaultdict[str, list[str]] = defaultdict(list)
@@ -142,7 +149,7 @@ def _praise(score: ScoreView) -> str:
     parts = sorted(score.parts.items(), key=lambda item: -item[1])
     return (
         ", ".join(f"{legends.score_part(name)} {value:+.2f}" for name, value in parts if value)
-        or "the only one that fits"
+        or "the only node that fits"
     )
 
 

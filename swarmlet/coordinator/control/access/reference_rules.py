@@ -70,7 +70,7 @@ def _application(part: Part, reference: Reference) -> Objection | None:
     if present:
         enters = spec is not None and (bool(spec.together) or spec.own_name not in present)
         hidden = [row for row in hidden if enters and row.spec.app and not row.stopping]
-    hint = "give the application another name:  app: NAME  in a deploy file,  name: NAME  in a Compose file"
+    hint = "give the app another name:  app: NAME  in a deploy file,  name: NAME  in a Compose file"
     return Objection(f"would join {app}, which has workloads of others", hint) if hidden else None
 
 
@@ -84,7 +84,7 @@ def _neighbour(part: Part, reference: Reference) -> Objection | None:
     given = () if before is None or before.stopping or part.hides(before) else before.spec.names or ()
     if name in (spec.names or ()) and name not in given:
         if name.startswith("/"):
-            hint = f"a name such as  garden{name}  is for your applications with names in  garden/"
+            hint = f"a name such as  garden{name}  is for your apps with names in  garden/"
             return Objection(f"takes the name {name} in the whole cluster", hint)
         if any(part.hides(row) and row.spec.app and not row.stopping for row in rows.values()):
             return Objection(f"takes the name {name} in {spec.app}, which has workloads of others", _ASK)

@@ -26,7 +26,7 @@ async def start(context: Context, name: str) -> DeploymentView:
     if not rows:
         raise invalid_request(
             f"{name} was removed",
-            "deploy its file again; it finds those of its volumes that were not deleted",
+            "deploy its file again; volumes that were not deleted are reused",
         )
     ended = {
         row.spec.own_name
@@ -73,5 +73,5 @@ def _workloads(context: Context, name: str, command: str) -> list[WorkloadRecord
     if not row.spec.app:  # a beginning of its name is not enough
         raise error(Code.AMBIGUOUS, name=name, matches=row.spec.name)
     raise invalid_request(
-        f"{name} is a part of the application {row.spec.app}", f"stratoswarm {command} {row.spec.app}"
+        f"{name} is a part of the app {row.spec.app}", f"stratoswarm {command} {row.spec.app}"
     )

@@ -149,8 +149,8 @@ def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[st
         name = row.spec.own_name
         if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
             yield (
-                f"{name} of {row.created_by.partition(':')[2]}, who may use only a part of the cluster, is in"
-                f" {app} too and reaches its workloads:  stratoswarm stop {app}/{name}  ends that"
+                f"{name} of {row.created_by.partition(':')[2]}, a restricted user, is in {app} too and"
+                f" reaches its workloads:  stratoswarm stop {app}/{name}  ends that"
             )
 
 

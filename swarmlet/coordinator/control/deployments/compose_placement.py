@@ -36,7 +36,7 @@ from swarmlet.model.requests import Placing
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import WorkloadSpec
 
-_APART: Final = "do not find each other by name, and  depends_on  is not kept"
+_APART: Final = "do not find each other by name, and  depends_on  is ignored"
 _NAMED: Final = 5
 
 
@@ -62,9 +62,9 @@ def fitted(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placi
         if nodes.all_fit(app, spread):
             others = spread
             warnings.append(
-                f"{app} is spread over nodes, where  depends_on  is not kept and names lead to TCP ports"
-                f" alone. No node can run all of it:"
-                f" {reason}.  x-together: false  at the top of the file says that this is meant"
+                f"{app} is spread over nodes, where  depends_on  is ignored and service names work only for"
+                f" TCP. No node can run all of it: {reason}.  x-together: false  at the top of the file"
+                " confirms this and hides the warning"
             )
     others = [spec if spec.together else nodes.for_agents(spec) for spec in others]
     by_name = {spec.name: spec for spec in (*others, *(one.spec for one in kept.values()))}
@@ -186,7 +186,7 @@ def _kept_warnings(app: str, specs: Sequence[WorkloadSpec], kept: Mapping[str, K
             and (lost := [*keys_left_out(spec, kept[spec.name].spec)])
         ):
             yield (
-                f"{spec.own_name} has succeeded without {', '.join(lost)}, and stays done. To run it with"
+                f"{spec.own_name} has succeeded without {', '.join(lost)}, and is not rerun. To run it with"
                 f" that:  stratoswarm stop {app}/{spec.own_name}  and deploy again"
             )
 
@@ -209,6 +209,6 @@ def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> I
     several = [spec.own_name for spec in specs if spec.together and spec.replicas > 1]
     if several and sum(node.state not in PAST for node in cluster.nodes.values()) > 1:
         yield (
-            f"all replicas of {few(several, _NAMED)} run on the one node of their application, and fail with"
-            " it.  x-together: false  at the top of the file spreads them"
+            f"all replicas of {few(several, _NAMED)} run on the one node of their app, and fail with it."
+            "  x-together: false  at the top of the file spreads them"
         )

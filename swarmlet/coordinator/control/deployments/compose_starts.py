@@ -79,8 +79,8 @@ def _with_deployed_restarts(cluster: ClusterState, app: str, specs: Sequence[Wor
     if not kept:
         return Fitted([*specs])
     warning = (
-        f"{few([spec.own_name for spec in kept.values()], _NAMED)}: still started again after a failure. From"
-        " its next change on, a service without  restart  stays failed, as under Compose."
-        "  restart: on-failure  keeps it as it is"
+        f"{few([spec.own_name for spec in kept.values()], _NAMED)}: still restarted after a failure. From"
+        " its next change on, a service without  restart  stays failed, as under Compose.  restart:"
+        " on-failure  keeps it as it is"
     )
     return Fitted([kept.get(spec.name, spec) for spec in specs], (warning,))

@@ -517,7 +517,7 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
     places, reason = (
         ({}, "") if trial is None or not _starts_replicas(diff) else _places(context, diff, trial)
     )
-    order = "the new copy begins first" if starts_first(diff.spec) else "the old copy ends first"
+    order = "the new replica starts first" if starts_first(diff.spec) else "the old replica stops first"
     wait = (
         wait_of(diff.spec.update, context.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
     )

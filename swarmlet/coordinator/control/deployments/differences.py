@@ -124,7 +124,7 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
     detail = ", ".join(filter(None, (*differs, counts)))
     goes_on = _keeps_running(before, spec)
     if goes_on and (differs or not counts) and row.rollout.phase is Phase.PAUSED and not over:
-        notice = "its update was paused and begins anew"
+        notice = "its paused update starts over"
         return Difference(Change.UPDATE, spec, row, ", ".join(filter(None, (detail, notice))))
     if not detail:
         return Difference(Change.UNCHANGED, spec, row, "it has ended" if over else "")
@@ -193,15 +193,15 @@ def _volumes(before: WorkloadSpec, after: WorkloadSpec) -> str:
 
 def _pushed(before: WorkloadSpec, after: WorkloadSpec) -> str:
     """Return nothing when the image has another name, which is a change of its own."""
-    return f"{after.image} is another image now" if before.image == after.image else ""
+    return f"{after.image} points to a new image" if before.image == after.image else ""
 
 
 def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
     old, new = before.pulled or Pulled(), after.pulled or Pulled()
     image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
-    times = f"pulls at {new.every} ({new.timezone})" if new.every else "pulls no more by itself"
+    times = f"pulls at {new.every} ({new.timezone})" if new.every else "no longer pulls automatically"
     is_same = (old.every, old.timezone) == (new.every, new.timezone)
-    steps = (f"{name} is another image now" for name in new.steps if old.steps.get(name) != new.steps[name])
+    steps = (f"{name} points to a new image" for name in new.steps if old.steps.get(name) != new.steps[name])
     return ", ".join(filter(None, (image, *steps, "" if is_same else times)))
 
 

@@ -22,7 +22,7 @@ from swarmlet.model.rollout import Phase
 from swarmlet.model.workload import WorkloadSpec
 
 #: The reason why a limited person gets no domain.
-NOT_LIMITED: Final = "only who may use the whole cluster gives domains"
+NOT_LIMITED: Final = "restricted users cannot assign domains"
 
 
 def without_implied(specs: Sequence[WorkloadSpec], why: str) -> tuple[list[WorkloadSpec], list[str]]:
@@ -91,8 +91,8 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
         for domain in row.spec.domains or ():
             if row.spec.own_name not in names and domain.name in hosts and place_of(domain) not in places:
                 yield (
-                    f"{domain.name}{domain.path.rstrip('/')} gives the error 503, since {row.spec.own_name}"
-                    " has it and is stopped; --prune gives the path up"
+                    f"{domain.name}{domain.path.rstrip('/')} returns error 503, since {row.spec.own_name}"
+                    " has it and is stopped; --prune releases the path"
                 )
 
 
@@ -114,7 +114,7 @@ def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -
     names = {domain.name for domain in spec.domains or ()}
     for site in sites if names else ():
         if site.domain.name in names and owner_of(site.target.row.spec) != owner_of(spec):
-            detail = f"the domain {site.domain.name} belongs to another application now"
+            detail = f"the domain {site.domain.name} belongs to another app now"
             raise invalid_request(detail, f"deploy {spec.own_name} with another domain")
 
 
@@ -165,7 +165,7 @@ class _Claims:
         """Give a workload a domain, or return why it does not get it."""
         holder = self._names.setdefault(domain.name, spec)
         if owner_of(holder) != owner_of(spec):
-            owner = f"the application {holder.app}" if holder.app else shown_name(self._cluster, holder)
+            owner = f"the app {holder.app}" if holder.app else shown_name(self._cluster, holder)
             return f"the domain {domain.name} belongs to {owner}"
         holder, first = self._places.setdefault(place_of(domain), (spec, domain))
         if not are_alike(domain, first):

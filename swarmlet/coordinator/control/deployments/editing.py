@@ -81,5 +81,5 @@ async def file_of(context: Context, ref: str) -> FileView:
     spec = msgspec.structs.replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
     text = await asyncio.to_thread(deploy_file_of, spec)
     if text is None:
-        raise invalid_request(f"{shown} has more than a pasted file can say", hint)
+        raise invalid_request(f"{shown} has settings that a pasted file cannot express", hint)
     return FileView(text=text)

@@ -74,20 +74,24 @@ def warnings(
         lost = asked & _plain_paths(diff.spec)
         if lost and diff.change is Change.UNCHANGED and diff.row and is_over(cluster, diff.row):
             yield (
-                f"what {request.name} writes to {few(sorted(lost), 3)} is gone at its next start: it has"
-                " ended as an earlier release made it, and stays done. To run it anew and keep that:"
-                f"  stratoswarm stop {diff.row.spec.app}/{diff.row.spec.own_name}  and deploy again"
+                f"what {request.name} writes to {few(sorted(lost), 3)} is lost at its next start: it"
+                " completed under an earlier release, and is not rerun. To run it again and keep those"
+                f" files:  stratoswarm stop {diff.row.spec.app}/{diff.row.spec.own_name}  and deploy again"
             )
         elif lost:
             yield why_not_kept(request.name or "", lost)
         elif diff.row and diff.change is not Change.CREATE and (new := asked & _plain_paths(diff.row.spec)):
             volumes = (one for one in diff.spec.volumes if cluster.homes.copies(key_of(diff.spec, 0, one)))
             if earlier := new & {from_root(volume.path) for volume in volumes}:
-                yield f"{request.name} finds in {few(sorted(earlier), 3)} what it wrote when it last could"
+                yield (
+                    f"{request.name} gets its earlier data in {few(sorted(earlier), 3)} back, from when that"
+                    " was last writable"
+                )
             if new := new - earlier:
                 yield (
-                    f"what {request.name} writes to {few(sorted(new), 3)} stays from this version on, which"
-                    " begins with the deployed content: what it has written there so far is not kept"
+                    f"from this version on, files that {request.name} writes to {few(sorted(new), 3)} are"
+                    " persistent. It starts with the deployed content: what it has written there so far is"
+                    " not kept"
                 )
 
 
@@ -103,8 +107,8 @@ def _listing_warnings(cluster: ClusterState, request: SubmitRequest, diff: Diffe
     copied = {file.path for file in diff.row.spec.files if not file.access} if diff.row else set()
     if lost and diff.change in _GOES_ON and all(nodes_have(cluster, spec.app, [spec], LISTINGS)):
         yield (
-            f"{request.name} goes on with {few(sorted(lost), 3)} as an earlier release brought it."
-            " With its next change :ro holds, and new files get their owners and modes"
+            f"{request.name} continues with {few(sorted(lost), 3)} as an earlier release brought it. With"
+            " its next change :ro holds, and new files get their owners and modes"
         )
     elif lost:
         yield why_unlisted(request.name or "", lost)

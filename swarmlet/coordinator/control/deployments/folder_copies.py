@@ -92,9 +92,9 @@ def conflict_refusal(node: str, conflicts: Mapping[str, Sequence[str]]) -> Swarm
         for path, names in conflicts.items()
     )
     return invalid_request(
-        f"the copy would replace files on {node} that differ from those in the app's volume: {places}."
-        " The app goes on with its volume, and starts again if it ran",
-        f"to go on with the files of the volume, move those files out of the folder and deploy again."
+        f"the copy would replace files on {node} that differ from those in the app's volume: {places}. The"
+        " app continues with its volume, and restarts if it ran",
+        "to continue with the files of the volume, move those files out of the folder and deploy again."
         f" {_without(conflicts)}",
     )
 

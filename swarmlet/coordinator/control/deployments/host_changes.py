@@ -99,7 +99,7 @@ def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, s
             f"{name} had {source} in place, and without --in-place {path} is the volume {volume}:"
             " a copy of it, or the volume of an earlier deployment"
         )
-        yield change, "add --in-place. To go on with the volume:"
+        yield change, "add --in-place. To continue with the volume:"
     for _, source, volume in _pairs(after, before):
         way = (
             "leave --in-place out. Or bring the files into the project, from the tar file of"

@@ -54,8 +54,8 @@ def refuse_orphans(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes
         raise invalid_request(
             f"{users[0].own_name} would not find the data of the volume {volume}, "
             f"which is kept under the service {owner.own_name}",
-            f"let {owner.own_name} mount {volume} in the file as before. "
-            "To begin empty, give the volume another name",
+            f"let {owner.own_name} mount {volume} in the file as before. To start empty, give the volume"
+            " another name",
         )
 
 
@@ -71,8 +71,8 @@ def refuse_running(cluster: ClusterState, present: Mapping[str, str], taken: Map
     specs = (row.spec for name in names for row in _running(cluster, name))
     if running := " ".join(dict.fromkeys(f"{spec.app}/{spec.own_name}" for spec in specs)):
         raise invalid_request(
-            f"{' and '.join(taken)} can take over the volumes of a service that has left the file "
-            f"only after the end of {running}",
+            f"{' and '.join(taken)} can take over the volumes of a service that has left the file only after"
+            f" you stop {running}",
             f"stratoswarm stop {running}  and deploy again: the data is kept",
         )
 

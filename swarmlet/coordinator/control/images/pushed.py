@@ -142,7 +142,7 @@ def _parts(content: Content, digest: str, name: str) -> tuple[dict[str, int], li
         raise _unusable(name, f"its manifest cannot be read: {fault}") from fault
     for part in manifest.parts():
         if content.progress_of(part.sha256) != (part.size, True):
-            raise _unusable(name, f"{part.sha256[:12]} of it was not brought whole")
+            raise _unusable(name, f"{part.sha256[:12]} of it was not completely uploaded")
         sizes[part.sha256] = part.size
     return sizes, platforms
 
@@ -152,7 +152,7 @@ def _read(content: Content, digest: str, name: str) -> bytes:
         with os.fdopen(content.open(digest, 0), "rb") as file:
             data = file.read(MOST_BYTES + 1)
     except FileNotFoundError:
-        raise _unusable(name, f"{digest[:12]} of it was not brought") from None
+        raise _unusable(name, f"{digest[:12]} of it was not uploaded") from None
     if len(data) > MOST_BYTES:
         raise _unusable(name, f"{digest[:12]} of it is too large for what it should be")
     return data

@@ -97,7 +97,7 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
         raise invalid_request("off-site copies are off", "stratoswarm offsite on URL")
     if (node := copying_node(cluster, row)) is None or node.state not in HEARD_OF:
         raise invalid_request(
-            "the node that makes the off-site copies is away",
+            "the node that makes the off-site copies is offline",
             "start it; if it is lost, share the folder on another node and run  stratoswarm offsite on URL",
         )
     before = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(request.before))
@@ -115,7 +115,7 @@ def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
     for folder in request.also:
         if not lenders_of(cluster, folder, node.name):
             hint = f"on that node, run  swarmlet share {folder}=/PATH"
-            raise invalid_request(f"{node.name} does not lend a folder named {folder}", hint)
+            raise invalid_request(f"{node.name} does not share a folder named {folder}", hint)
     if lacking := [word for word in ("docker", "root") if word not in node.capabilities]:
         detail = f"{node.name} has to run restic in a container, as root so that it can read the backups"
         raise invalid_request(detail, f"stratoswarm nodes grant {node.name} --allow {','.join(lacking)}")

@@ -99,7 +99,7 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
         async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
             inside = source.summary.manifest.name
             if inside != app and request.replace and not (request.name or request.dry_run):
-                detail = f"the file is named after {app}, and has another application: {inside}"
+                detail = f"the file is named after {app}, and has another app: {inside}"
                 raise invalid_request(detail, f"to restore that one, add  --as {inside}")
             await run(context, source, request, job)
 
@@ -228,7 +228,7 @@ class _Target:
         return {image.name: image.digest for image in await self.context.reader.read(queries.images)}
 
     async def upload(self, digest: str, size: int) -> None:
-        self.job.report("copies the application's files")
+        self.job.report("copies the app's files")
         await self.source.store_upload(self.context.services.transfers.steps, digest, size)
 
     async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:

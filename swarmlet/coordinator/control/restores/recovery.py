@@ -75,7 +75,7 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         raise invalid_request(reason, "name a node that is ready:  stratoswarm nodes ls")
     if request.folder and not lenders_of(cluster, request.folder, ""):
         raise invalid_request(
-            f"no node lends a folder named {request.folder}", "stratoswarm nodes ls -o wide"
+            f"no node shares a folder named {request.folder}", "stratoswarm nodes ls -o wide"
         )
     apps = node_data.needing(cluster, node)
     names, asked = (
@@ -83,7 +83,7 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         {to_node_name(name) or name for name in request.apps},
     )
     if unknown := sorted(asked.difference(names)):
-        hint = f"name one of {few(names, 10)}" if names else "no application does"
+        hint = f"name one of {few(names, 10)}" if names else "no app does"
         raise invalid_request(f"{few(unknown, 3)} does not wait for {node.name}", hint)
     chosen = [one for one in apps if not asked or one.application.name in asked]
     work = partial(_Recovery(context, node, wanted, request).run, chosen)
@@ -96,7 +96,7 @@ def _refuse_present(context: Context, node: NodeRecord) -> None:
     if state in HEARD_OF:
         raise invalid_request(
             f"{node.name} is {state.in_words}, and only a node that is down can be recovered",
-            f"stratoswarm nodes drain {node.name}  moves its work with the newest data",
+            f"stratoswarm nodes drain {node.name}  moves its workloads with the newest data",
         )
 
 

@@ -36,7 +36,7 @@ async def worker(context: Context, ref: str, replica: int | None) -> streams.Upg
 def _own(context: Context, ref: str) -> WorkloadRecord:
     row = lookup.workload(context, ref)
     if not row.spec.lease_s or row.created_by != context.actor:
-        detail = f"{row.spec.name} is no workload that you started with lease_s"
+        detail = f"{row.spec.name} is not a workload that you started with lease_s"
         raise invalid_request(detail, f"stratoswarm inspect {row.spec.name}")
     return row
 
@@ -55,6 +55,6 @@ async def stop_lapsed(services: Services) -> None:
         try:
             view = await submissions.stop(context, lapsed)
         except SwarmletError as failure:
-            logger.warning("a workload without its client goes on", extra={"why": failure.what})
+            logger.warning("a workload without its client continues", extra={"why": failure.what})
         else:
             logger.info("a workload has lost its client, and stops", extra={"workload": view.name})

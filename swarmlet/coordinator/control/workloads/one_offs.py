@@ -60,7 +60,9 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
     row, cluster = lookup.workload(context, ref), context.services.cluster
     name, workload_id = shown_name(cluster, row.spec), secrets.token_hex(8)
     if not row.spec.kind.needs_engine or row.spec.one_off:
-        raise invalid_request(f"{name} is no service in a container", f"stratoswarm exec {name} -- COMMAND")
+        raise invalid_request(
+            f"{name} is not a service in a container", f"stratoswarm exec {name} -- COMMAND"
+        )
     if hold := cluster.whole.holds.get(row.workload_id):
         raise invalid_request(f"{name} is held: {hold}", "try again after that")
     (service,) = await permitted(context, [cluster.whole_spec(row.workload_id)], is_repeated=True)

@@ -80,7 +80,7 @@ def changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
     if ends_by_itself(row.spec):
         name = shown_name(context.services.cluster, row.spec)
         hint = f"stratoswarm trigger {name}  runs it again once it has ended"
-        raise invalid_request(f"{row.spec.name} runs to its end and cannot be {action}", hint)
+        raise invalid_request(f"{row.spec.name} is a task, and cannot be {action}", hint)
     return row
 
 
@@ -163,7 +163,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
         if action is UpdateAction.REVERT:
             if rollout.good is None and rollout.previous is None:
                 raise invalid_request(
-                    f"{row.spec.name} has no earlier version to go back to", "deploy another"
+                    f"{row.spec.name} has no earlier version to roll back to", "deploy another"
                 )
             step = go_back(row, now_ms)
             earlier = context.services.cluster.version(row.workload_id, step.version).spec
@@ -216,7 +216,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     if record is not None and is_live(record):
         node = cluster.nodes.get(record.node_uid)
         if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
-            detail = f"the agent on {node.name} ({node.version}) cannot run a schedule out of turn"
+            detail = f"the agent on {node.name} ({node.version}) cannot run a scheduled workload on demand"
             raise invalid_request(detail, f"update swarmlet on {node.name}")
         is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in HEARD_OF
         if is_running and schedule.overlap is Overlap.SKIP:

@@ -72,7 +72,9 @@ def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> 
         if is_well(record, row.spec, cluster.nodes.get(record.node_uid)):
             return record
     subject = "no replica" if number is None else f"replica {number} is not there, or not one that"
-    raise error(Code.NONE_RUNS, workload=shown_name(cluster, row.spec), detail=f"{subject} runs and is well")
+    raise error(
+        Code.NONE_RUNS, workload=shown_name(cluster, row.spec), detail=f"{subject} is running and healthy"
+    )
 
 
 async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
@@ -91,7 +93,7 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     row = _entered(context, ref)
     if not row.spec.one_off or row.created_by != context.actor:
         hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} is no one-off task of yours", hint)
+        raise invalid_request(f"{row.spec.name} is not a one-off task of yours", hint)
     record = running(context, row, None)
     await record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
     rows, columns = request.terminal or (0, 0)

@@ -110,9 +110,9 @@ async def retry(context: Context, ref: str) -> WorkloadView:
     row, services = lookup.workload(context, ref), context.services
     name = shown_name(services.cluster, row.spec)
     if not ends_by_itself(row.spec) or row.spec.one_off:
-        raise invalid_request(f"{name} is no batch, and has no tasks to retry", f"stratoswarm why {name}")
+        raise invalid_request(f"{name} is not a batch, and has no tasks to retry", f"stratoswarm why {name}")
     if obstacle := "was stopped" if row.stopping else await lost_image(context, row.spec):
-        raise invalid_request(f"{name} {obstacle}, and cannot go on", "run or deploy it anew")
+        raise invalid_request(f"{name} {obstacle}, and cannot continue", "run or deploy it again")
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])
@@ -158,5 +158,5 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
         if refusal.code != Code.NAME_TAKEN:
             raise
         name = shown_name(services.cluster, spec)
-        detail = f"{name} has not ended, and two runs never go on at a time"
+        detail = f"{name} is still running, and two runs cannot overlap"
         raise invalid_request(detail, f"stratoswarm logs -f {name}") from None

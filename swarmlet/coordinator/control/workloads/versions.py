@@ -54,7 +54,7 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
     Raises:
         SwarmletError: ``SWL-608``: the version, its files or its pushed image are no longer kept.
     """
-    row, services = scaling.changeable(context, ref, "taken back"), context.services
+    row, services = scaling.changeable(context, ref, "rolled back"), context.services
     name = shown_name(services.cluster, row.spec)
     subject, hint = f"version {request.version} of {name}", "deploy it from its files again"
     kept = {revision.record.version: revision.record for revision in await _kept(context, row)}

@@ -46,15 +46,15 @@ export function Add() {
   return html`<h1>Add a device</h1>
     ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device asks to join" : `${waiting} devices ask to join`}</a></p>`}
     <div class="columns"><div>
-      ${!invites() ? html`<h2>Make its line</h2><p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
+      ${!invites() ? html`<h2>Create join command</h2><p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
         <${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`
     : made?.wish === wished ? html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`
-    : html`<h2>Paste this on the device</h2>${failure ? html`<${Failure} why=${failure} />` : html`<p class="quiet">One moment ...</p>`}`}</div>
+    : html`<h2>Paste this on the device</h2>${failure ? html`<${Failure} why=${failure} />` : html`<p class="quiet">Please wait ...</p>`}`}</div>
     <div><h2>Options</h2><form class="panel steps" onSubmit=${(event) => event.preventDefault()}>
-      <fieldset><legend>What does the device have?</legend>
+      <fieldset><legend>Install method</legend>
         ${forms.map(([name, title]) => html`<label><input type="radio" name="form" checked=${form === name}
           onChange=${() => setForm(name)} /> ${title}</label>`)}</fieldset>
-      ${downloads?.length === 0 && html`<p class="quiet">For one line that installs the agent, put the agents of a release into${" "}
+      ${downloads?.length === 0 && html`<p class="quiet">For a command that also installs the agent, put the agents of a release into${" "}
         the coordinator's STRATOSWARM_AGENTS_DIR.</p>`}
       <label>How many devices <input type="number" min="1" max="1000000" required value=${uses}
         onInput=${(event) => setUses(Number(event.target.value))} /></label>

@@ -23,7 +23,7 @@ const called = (key) => key.replace(/_(s|mb)$/, "").replaceAll("_", " ");
 /** Returns a value in words; `key` says what it is of, `usual` what is not worth a word. */
 function told(key, value, usual = {}) {
   if (key === "command") return line(value);
-  if (key === "mode" && value === "daemon") return "one replica on every device that fits";
+  if (key === "mode" && value === "daemon") return "one replica on every node that fits";
   if (Array.isArray(value)) return value.map((one) => told("", one)).join(typeof value[0] === "object" ? "; " : ", ");
   if (typeof value === "object") {
     return Object.entries(value).filter(([name, one]) => !INNER.includes(name) && isSaid(one, usual[name]))

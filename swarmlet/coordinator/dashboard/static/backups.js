@@ -45,7 +45,7 @@ function Folder({ place, choose }) {
 async function describe(file) {
   const start = await file.slice(512, 4096).text();
   const [, app, made] = /"name": "([a-z0-9-]+)",\s+"made_ms": (\d+)/.exec(start) || [];
-  if (!app) throw { what: `${file.name} is no backup of an app, or it was compressed` };
+  if (!app) throw { what: `${file.name} is not a backup of an app, or it was compressed` };
   return { app, made_ms: Number(made) };
 }
 
@@ -117,14 +117,14 @@ function Restore({ backup, present, begun, close }) {
   };
   return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${(event) => { event.preventDefault(); send(false); }}>
     <p>${name} starts with the data ${only.length === 0 && "and the version "}of ${timeOf(backup)}.</p>
-    <label>On the device <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
+    <label>On the node <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
       ${away.length === 0 && html`<option value="">${homes.length > 0 ? "where its data is" : "that fits best"}</option>`}
       ${names.map((one) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
     <label>As a copy named <input value=${copy} placeholder="no copy" onInput=${(event) => setCopy(event.target.value)} /></label>
     <label>Only these volumes <input value=${volumes} placeholder="all" onInput=${(event) => setVolumes(event.target.value)} /></label>
     <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which does not answer. `}
-      ${replaced.length > 0 && html`<strong>What it has now ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} is destroyed for good.</strong>${" "}`}
-      ${staying.length > 0 && `What it has on ${few(staying, 3)} stays there unused, until you remove it under Volumes.`}</p>
+      ${replaced.length > 0 && html`<strong>Its current data ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} is deleted permanently.</strong>${" "}`}
+      ${staying.length > 0 && `Its data on ${few(staying, 3)} stays there unused, until you remove it under Volumes.`}</p>
     <div class="tools"><button class=${own.length > 0 ? "danger" : "primary"}>Restore ${name}</button>
       <button type="button" onClick=${() => send(true)}>Check only</button><button type="button" onClick=${close}>Cancel</button></div>
     <${Failure} why=${failure} /></form>`;

@@ -5,7 +5,7 @@ import { Updates } from "./updates.js";
 
 export function Cluster({ path: [which] }) {
   return html`<h1>Cluster</h1>
-    <${Tabs} page="coordinators" name="Cluster" current=${which} of=${[["", "Coordinators"], ["updates", "Updates of devices"]]} />
+    <${Tabs} page="coordinators" name="Cluster" current=${which} of=${[["", "Coordinators"], ["updates", "Node updates"]]} />
     <${which === "updates" ? Updates : Coordinators} />`;
 }
 
@@ -17,15 +17,15 @@ function Coordinators() {
   const list = [...found.items].sort((a, b) => inOrder(a.name, b.name));
   return html`<${Failure} why=${failure} />
     <p>${bears(found.bears, list.length)}</p>
-    <${Table} name="Coordinators" columns=${["Name", "Status", "Changes it lacks", "Address", "Since"]}>
+    <${Table} name="Coordinators" columns=${["Name", "Status", "Changes behind", "Address", "Since"]}>
       ${list.map((one) => html`<tr key=${one.name + one.part}><th scope="row">${one.name}</th>
-        ${cell("Status", html`<${State} of=${one.answers ? one.part : "silent"} />`)}${cell("Changes it lacks", one.behind ?? "–")}
+        ${cell("Status", html`<${State} of=${one.answers ? one.part : "silent"} />`)}${cell("Changes behind", one.behind ?? "–")}
         ${cell("Address", one.api || one.endpoints[0] || "–")}${cell("Since", ago(one.added_ms, at))}</tr>`)}<//>
     ${may("admin") && html`<p>To add one, run this on the coordinator; it prints a command for the other machine:${" "}
       <${Command} text="stratoswarm cluster members add" /></p>`}`;
 }
 
 function bears(most, count) {
-  if (most) return most === 1 ? "One of them may fail, and the others go on deciding." : `${most} of them may fail together, and the others go on deciding.`;
-  return count === 2 ? "Both have everything. With a third one, one of them may fail." : "If the one that leads fails, nothing new is placed until it is back; what runs goes on.";
+  if (most) return most === 1 ? "One of them may fail, and the cluster stays available." : `${most} of them may fail together, and the cluster stays available.`;
+  return count === 2 ? "Both coordinators have all data. With a third one, one of them may fail." : "If the leader fails, nothing new is placed until it is back; workloads keep running.";
 }

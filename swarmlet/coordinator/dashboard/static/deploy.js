@@ -38,15 +38,15 @@ volumes:
     schedule: "0 3 * * *"
     timezone: ${Intl.DateTimeFormat().resolvedOptions().timeZone}
 `],
-  ["One on every device", "A command that each device keeps running", `workloads:
+  ["One on every node", "A command that each node keeps running", `workloads:
   uptime:
     command: [sh, -c, "while :; do cat /proc/loadavg; sleep 60; done"]
     mode: daemon
 `],
 ];
 const CHANGES = {
-  create: "new", update: "changed", scale: "scaled", adjust: "changed, without a restart", replace: "started anew", unchanged: "unchanged",
-  gone: "not in the file; it goes on", remove: "not in the file; it ends",
+  create: "new", update: "changed", scale: "scaled", adjust: "changed, without a restart", replace: "recreated", unchanged: "unchanged",
+  gone: "not in the file; keeps running", remove: "not in the file; will be stopped",
 };
 // Kept while one looks at other pages, and never stored in the browser: it may have passwords.
 let draft = { text: "", variables: "", project: "" };
@@ -95,7 +95,7 @@ async function fetchImages(request, secrets, warnings, tell) {
     warnings.push(...(line.warnings || []));
     found ||= line.found;
   }
-  if (!found) throw new Refusal({ what: "The images did not arrive", unchanged: "Nothing was deployed" });
+  if (!found) throw new Refusal({ what: "The images could not be pulled", unchanged: "Nothing was deployed" });
   return found;
 }
 
@@ -109,7 +109,7 @@ async function withCopies(request, tell) {
     job = (await ask("GET", "/v1/transfers")).items.find((one) => one.id === id);
   }
   if (!job) throw new Refusal({ what: "The coordinator restarted during the copy", next: "Check the file again" });
-  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: "The app goes on with its volumes", next: job.fields.hint });
+  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: "The app keeps using its volumes", next: job.fields.hint });
   return { app: request.app, items: job.changes, warnings: [...job.notes, ...job.warnings] };
 }
 
@@ -191,21 +191,21 @@ export function Deploy({ query }) {
       ${seen.busy && html`<p>${seen.busy}</p>`}
       ${seen.note && html`<p class="quiet">${seen.note}</p>`}
       ${Object.keys(seen).length === 0 && html`<p class="quiet">Check shows what would change, and where. Nothing runs before you deploy.</p>
-        ${!given.text && html`<h2>Or begin with</h2><ul class="cards first-steps">${TEMPLATES.map(([title, about, text]) => html`<li>
+        ${!given.text && html`<h2>Or start with</h2><ul class="cards first-steps">${TEMPLATES.map(([title, about, text]) => html`<li>
           <button type="button" class="card" onClick=${() => edit({ text })}><strong>${title}</strong><span class="quiet">${about}</span></button></li>`)}</ul>`}`}
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
       ${asksForHost && (isAdmin ? html`<p><label><input type="checkbox" checked=${Boolean(given.privileged)}
         onChange=${(event) => { choose({ privileged: event.target.checked }); }} />
-        Give it the access that it asks for. This amounts to root on its device.</label></p>`
-    : html`<p>It asks for access to its device, which only an administrator can give.</p>`)}
+        Give it the access that it asks for. This amounts to root on its node.</label></p>`
+    : html`<p>It asks for access to its node, which only an administrator can give.</p>`)}
       ${checked?.shared_later?.length > 0 && html`<${SharedLater} paths=${checked.shared_later} given=${given} choose=${choose} />`}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
       ${checked?.plan && html`<div class="tools">
         <button class="primary" onClick=${() => work("Deploying ...", async (tell) => ({ done: await deploy(checked, tell, mayKeep) }))}>Deploy</button>
         ${checked.request && checked.plan.items.some(({ change }) => ["gone", "remove"].includes(change)) && html`<label><input type="checkbox"
-          checked=${checked.request.prune} onChange=${(event) => checkIt(event.target.checked)} /> End what is not in the file</label>`}</div>`}
+          checked=${checked.request.prune} onChange=${(event) => checkIt(event.target.checked)} /> Stop services that are not in the file</label>`}</div>`}
       ${done && html`<${Rollout} of=${done} /><${Warnings} list=${done.warnings} />`}
     </div></div>`;
 }
@@ -230,7 +230,7 @@ function Faults({ list, form }) {
     box.setSelectionRange(start, start + (lines[line - 1] || "").length);
     box.scrollTop = (line - 3) * box.scrollHeight / Math.max(lines.length, box.rows);
   };
-  return html`<h2>To correct</h2><ul class="rows">${list.map((one) => html`<li>
+  return html`<h2>Errors to fix</h2><ul class="rows">${list.map((one) => html`<li>
     <button type="button" onClick=${() => select(one)}>Line ${one.line}</button>${" "}
     ${one.path && html`<code>${one.path}</code> `}${one.text}</li>`)}</ul>`;
 }
@@ -249,7 +249,7 @@ const Plan = ({ of: { app, items } }) => html`<h2>What would change${app && ` in
     ${cell("Where", Object.keys(one.nodes).slice(0, 5).join(", ") + (Object.keys(one.nodes).length > 5 ? " ..." : ""))}
     ${cell("Details", remarks(one), "text")}</tr>`)}<//>`;
 
-const Warnings = ({ list }) => list.length > 0 && html`<h2>Worth knowing</h2><ul class="rows">${list.map((text) => html`<li>${text}</li>`)}</ul>`;
+const Warnings = ({ list }) => list.length > 0 && html`<h2>Warnings</h2><ul class="rows">${list.map((text) => html`<li>${text}</li>`)}</ul>`;
 
 function Rollout({ of: { app, items } }) {
   const rows = useTopic("workloads").rows;

@@ -31,7 +31,7 @@ export function Devices({ nodes: rows, work, problems, query }) {
     groups.get(name).push(node);
   }
   return html`<section aria-labelledby="devices" class=${query.table ? "whole" : ""}>
-    <div class="heading"><h2 id="devices">Devices <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span></h2>
+    <div class="heading"><h2 id="devices">Nodes <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span></h2>
       ${may("admin") && html`<a class="button" href="#/add">Add a device</a>`}</div>
     <div class="tools filters"><${Find} value=${query.find} example="city=berlin hot" />
       <label>Group by <select value=${by} onChange=${(event) => setQuery({ by: event.target.value })}>
@@ -39,7 +39,7 @@ export function Devices({ nodes: rows, work, problems, query }) {
         ${labels.map((name) => html`<option value="label:${name}">${name}</option>`)}</select></label>
       <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
         As a table</button></div>
-    ${shown.length === 0 && html`<p class="quiet">No device has all of these words</p>`}
+    ${shown.length === 0 && html`<p class="quiet">No node matches your search</p>`}
     ${tick && shown.length > 0 && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === shown.length}
       onChange=${(event) => tick(shown, event.target.checked)} /> All ${shown.length}</label>
       ${chosen.length > 0 && html`<div><${Selection} nodes=${chosen} isMany /></div>`}</div>`}
@@ -77,7 +77,7 @@ function Cards({ nodes, hasLines }) {
 
 function facts(node) {
   if (mood(node) !== "ready") return node.ailments.length && node.state === "ready" ? node.ailments : [stateName(mood(node))];
-  return [node.node_class.toLowerCase(), node.temperature_c !== null && degrees(node.temperature_c), node.workloads > 0 && `${node.workloads} at work`];
+  return [node.node_class.toLowerCase(), node.temperature_c !== null && degrees(node.temperature_c), node.workloads > 0 && `${node.workloads} workload${node.workloads === 1 ? "" : "s"}`];
 }
 
 /** The processor's last hour as a thin line: asked for once, and continued with what the card is told. */
@@ -107,7 +107,7 @@ class Card extends Component {
     const memory = isThere && node.memory_total ? 1000 * node.memory_used / node.memory_total : null;
     return html`<li><a class="card" href="#/nodes/${node.node_uid}">
       <strong><span class=${tone} title=${stateName(mood(node))}>${symbol}</span> ${node.name}</strong>
-      <span class="quiet">Processor ${percent(cpu)}
+      <span class="quiet">CPU ${percent(cpu)}
         ${hasLine ? html`<${LoadLine} uid=${node.node_uid} permille=${cpu} />` : html`<${Bar} permille=${cpu} />`}</span>
       <span class="quiet">Memory ${percent(memory)}<${Bar} permille=${memory} warns /></span>
       <span class="quiet">${facts(node).filter(Boolean).join(" · ")}</span>
@@ -139,11 +139,11 @@ class Cell extends Component {
   }
 }
 
-const COLUMNS = ["Name", "Status", "Processor", "Memory", "Temperature", "Free disk", "Work", "Version"];
+const COLUMNS = ["Name", "Status", "CPU", "Memory", "Temperature", "Free disk", "Workloads", "Version"];
 
 function Lines({ nodes, name, ticked, tick }) {
   const [shown, more] = useSome(nodes, SHOWN_LINES);
-  return html`<${Table} name=${name || "All devices"} columns=${COLUMNS}>
+  return html`<${Table} name=${name || "All nodes"} columns=${COLUMNS}>
     ${shown.map((node) => html`<${Line} key=${node.node_uid} node=${node} isTicked=${ticked.has(node.node_uid)} tick=${tick} />`)}<//>${more}`;
 }
 
@@ -154,10 +154,10 @@ class Line extends Component {
 
   render({ node, isTicked, tick }) {
     const last = node.state === "down" ? {} : node; // what it measured last is no news
-    return html`<tr><th scope="row">${tick && html`<input type="checkbox" aria-label="Tick ${node.name}" checked=${isTicked}
+    return html`<tr><th scope="row">${tick && html`<input type="checkbox" aria-label="Select ${node.name}" checked=${isTicked}
       onChange=${(event) => tick([node], event.target.checked)} /> `}<a href="#/nodes/${node.node_uid}">${node.name}</a></th>
-      ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("Processor", percent(last.cpu_permille))}
+      ${cell("Status", html`<${State} of=${mood(node)} />`)}${cell("CPU", percent(last.cpu_permille))}
       ${cell("Memory", `${size(last.memory_used)} / ${size(node.memory_total)}`)}${cell("Temperature", degrees(last.temperature_c))}
-      ${cell("Free disk", size(last.disk_free))}${cell("Work", node.workloads)}${cell("Version", versionOf(node))}</tr>`;
+      ${cell("Free disk", size(last.disk_free))}${cell("Workloads", node.workloads)}${cell("Version", versionOf(node))}</tr>`;
   }
 }

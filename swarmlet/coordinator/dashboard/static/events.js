@@ -10,7 +10,7 @@ const RECENT = 8;
 const WORDS = {
   joined: ["joined", "calm"], ready: ["is ready", "good"], suspect: ["does not answer", "warn"], down: ["is down", "bad"],
   deployed: ["is deployed", "busy"], updated: ["is up to date", "good"], "update-failed": ["could not be updated", "bad"],
-  restarted: ["starts again", "warn"], failed: ["has failed", "bad"], stopped: ["was stopped", "calm"],
+  restarted: ["restarts", "warn"], failed: ["has failed", "bad"], stopped: ["was stopped", "calm"],
 };
 // Devices tell each other of a new one, as the coordinator has done.
 const isNews = (one) => one.source !== "gossip" || one.what !== "joined";
@@ -29,7 +29,7 @@ function Event({ of: one }) {
   const [words, tone] = (one.source !== "gossip" && WORDS[one.what]) || [stateName(one.what), "calm"];
   const subject = one.workload ? html`<a href="#/workloads/${one.workload_id}">${one.workload}</a>`
     : one.node && html`<a href="#/nodes/${encodeURIComponent(one.node)}">${one.node}</a>`;
-  return html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${subject}${one.source === "gossip" && one.node ? ", as other devices see it: " : " "}
+  return html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${subject}${one.source === "gossip" && one.node ? ", as other nodes see it: " : " "}
     <span class=${tone}>${words}</span>${one.workload && one.node && ` on ${one.node}`}${one.detail && html`<span class="quiet"> · ${one.detail}</span>`}</p></li>`;
 }
 
@@ -43,7 +43,7 @@ function Happened({ query }) {
   const describe = (one) => `${one.node} ${one.workload || ""} ${one.what} ${WORDS[one.what]?.[0] || ""} ${one.detail}`;
   const shown = found([...rows.values()].filter(isNews), query.find, describe).sort((a, b) => b.sequence - a.sequence);
   return html`<div class="tools filters"><${Find} value=${query.find} example="pi down" /></div>
-    ${shown.length === 0 ? html`<p class="quiet">${rows.size ? "No event has all of these words" : "Nothing has happened since the coordinator started"}</p>`
+    ${shown.length === 0 ? html`<p class="quiet">${rows.size ? "No event matches your search" : "Nothing has happened since the coordinator started"}</p>`
     : html`<ul class="rows" aria-label="What happened">${shown.map((one) => html`<${Event} key=${one.sequence} of=${one} />`)}</ul>`}`;
 }
 
@@ -68,7 +68,7 @@ function AuditLog({ query }) {
   return html`<${Failure} why=${failure} />
     ${seen.items.length > 0 && html`<ul class="rows" aria-label="Who changed what">
       ${seen.items.map((one) => html`<${Change} key=${one.sequence} of=${one} />`)}</ul>`}
-    ${seen.next && html`<p><button type="button" onClick=${more}>Older ones</button></p>`}`;
+    ${seen.next && html`<p><button type="button" onClick=${more}>Show older</button></p>`}`;
 }
 
 /** What happened to one device or workload, and who changed it. */

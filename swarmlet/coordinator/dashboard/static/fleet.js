@@ -22,7 +22,7 @@ export function Fleet({ query }) {
   const known = [...(problems.rows?.values() || [])];
   const open = known.filter((one) => !one.dismissed_by).length;
   const work = [...workloads.rows.values()];
-  const title = problems.failure ? "Fleet" : open ? counted(open, "problem") : nodes.rows.size ? "All is well" : "Welcome";
+  const title = problems.failure ? "Fleet" : open ? counted(open, "problem") : nodes.rows.size ? "No problems" : "Welcome";
   return html`
     <h1 aria-live="polite">${title}</h1>
     <${Failure} why=${problems.failure} />
@@ -44,7 +44,7 @@ function FirstSteps({ hasDevices }) {
   return html`<ul class="cards first-steps">
     ${may("admin") && step("#/add", "Add a device", "A server, a laptop or a Raspberry Pi joins with one line", !hasDevices)}
     ${step("#/run", "Run an app", "A container image, a Compose file or a command", hasDevices)}
-    ${may("admin") && step("#/people", "Let somebody in", "A colleague, a phone or a screen on the wall")}</ul>`;
+    ${may("admin") && step("#/people", "Add a user", "A colleague, a phone or a screen on the wall")}</ul>`;
 }
 
 /** Workloads by application; one without any stands for itself. */

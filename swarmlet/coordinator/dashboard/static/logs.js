@@ -85,8 +85,8 @@ export function Logs({ id, name, replicas, devices }) {
       <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}>Pause</button>
       <button type="button" onClick=${() => save(`${name}.log`, all)} disabled=${!all.length}>Save</button></form>
     <${Failure} why=${failure} />
-    <div class="logs" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label="Output">
-      ${shown.length === 0 && html`<p class="quiet">${wanted ? "No line says that" : "Nothing was written yet"}</p>`}
+    <div class="logs" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label="Logs">
+      ${shown.length === 0 && html`<p class="quiet">${wanted ? "No matching lines" : "No logs yet"}</p>`}
       ${shown.map((line) => html`<${Line} key=${line.key} line=${line} device=${devices && devices.get(line.from)} />`)}
     </div>`;
 }
@@ -97,9 +97,9 @@ export function FailedOutput({ id, version }) {
   useEffect(() => {
     askText(`/v1/workloads/${id}/logs?previous=true&tail=100`).then((all) => setSeen({ text: all.replace(CODES, "") }), (why) => setSeen({ failure: why }));
   }, []);
-  return html`<h2>What version ${version} wrote</h2>
-    <div class="logs" tabindex="0" role="region" aria-label="What version ${version} wrote">
-      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "One moment ..." : "Nothing")}</p>`}</div>`;
+  return html`<h2>Logs of version ${version}</h2>
+    <div class="logs" tabindex="0" role="region" aria-label="Logs of version ${version}">
+      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Please wait ..." : "Nothing")}</p>`}</div>`;
 }
 
 /** A line never changes: a thousand others may come, and it is not drawn again. */

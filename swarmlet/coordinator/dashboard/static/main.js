@@ -19,15 +19,15 @@ const PAGES = {
   coordinators: lazy(() => import("./coordinators.js"), "Cluster"), recover: lazy(() => import("./recovery.js"), "Recovery"),
 };
 const MENU = [
-  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "People"],
+  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "Users"],
   ["coordinators", "Cluster"],
 ];
 // So many entries of the menu have room on a phone.
 const ON_PHONE = 3;
 const BANNERS = {
-  lost: "No news from the coordinator; trying again ...",
-  gone: "The server of this page does not answer. If  stratoswarm ui  has ended, run it again.",
-  refused: "The page is here, and its news do not get through. A proxy has to pass on a WebSocket, or each answer piece by piece.",
+  lost: "No connection to the coordinator; trying again ...",
+  gone: "The dashboard's server does not answer. If  stratoswarm ui  has exited, run it again.",
+  refused: "Live updates do not reach the dashboard. A proxy must forward WebSockets, or stream responses without buffering.",
 };
 // The role that a page is of no use without; any other is for everybody.
 const NEEDS = { run: "operator", shell: "operator", add: "admin", people: "admin", recover: "admin" };
@@ -52,7 +52,7 @@ function useRoute() {
 /** A fault in one page leaves the menu and all other pages as they are. */
 function Shown({ page: Page, ...route }) {
   const [fault] = useErrorBoundary((why) => console.error(why));
-  const what = "This page has a fault. Load it again; the others go on.";
+  const what = "This page hit an error. Reload it; the other pages still work.";
   return fault ? html`<${Failure} why=${{ what, unchanged: String(fault) }} />` : html`<${Page} ...${route} />`;
 }
 
@@ -93,9 +93,9 @@ function SignedOut() {
   }, []);
   if (why) return html`<h1>StratoSwarm</h1><${Failure} why=${why} />`;
   return html`<h1>StratoSwarm</h1>${isOutside
-    ? html`<p>Nobody is signed in here. An administrator makes an address for this browser:${" "}
+    ? html`<p>You are not signed in. An administrator can create a sign-in link for this browser:${" "}
       <${Command} text="stratoswarm ui --link --role viewer" /></p>`
-    : html`<p>This page's session is over. Press Enter where <code>stratoswarm ui</code> runs and open the new address.</p>`}`;
+    : html`<p>Your session has expired. Press Enter where <code>stratoswarm ui</code> runs and open the new address.</p>`}`;
 }
 
 function Menu({ entry, me }) {
@@ -139,7 +139,7 @@ function App() {
       <${Menu} entry=${entry} me=${me} />
     </header>
     <div role="status">${!refusal && Object.hasOwn(BANNERS, link) && html`<p class="banner">
-      ${BANNERS[link]}${hasRows() && " What you see is as it was."}</p>`}</div>
+      ${BANNERS[link]}${hasRows() && " The data shown may be out of date."}</p>`}</div>
     <main id="content" tabindex="-1" ref=${content}>
       ${link === "signed-out" ? html`<${SignedOut} />`
     : refusal ? html`<h1>StratoSwarm</h1><${Failure} why=${refusal} />`

@@ -12,7 +12,7 @@ import { App } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
 const GRAPHS = [
-  ["cpu_permille", "Processor", percent, 100], ["memory_permille", "Memory", percent, 100], ["temperature_c", "Temperature", degrees, 10],
+  ["cpu_permille", "CPU", percent, 100], ["memory_permille", "Memory", percent, 100], ["temperature_c", "Temperature", degrees, 10],
   ["disk_free", "Free disk", size, 100], ["network", "Network", (value) => (value === null ? "–" : `${size(value)}/s`), 100],
 ];
 
@@ -38,23 +38,23 @@ export function Node({ path: [ref] }) {
     ${node.next_step && html`<div class="panel"><${Advice} text=${node.next_step} /></div>`}
     ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} />`}
     <${Measured} key=${node.node_uid} uid=${node.node_uid} />
-    <h2>Runs here</h2>
+    <h2>Workloads</h2>
     ${work.length ? html`<ul class="rows">${work.map((one) => html`<li key=${one.workload_id}><${App} of=${one} isWhole /></li>`)}</ul>`
     : html`<p class="quiet">Nothing</p>`}
     ${may("viewer", true) && html`<${History} key=${node.node_uid} id=${node.node_uid} />`}
-    <h2>What it is</h2>
+    <h2>Details</h2>
     <${Facts} of=${[
     ["Class", html`${node.node_class} <span class="quiet">${node.class_reason}</span>`],
     ["Hardware", [hardware.device_type, hardware.cpu_model, hardware.architecture].filter(Boolean).join(", ")],
     ["Cores", hardware.cpu_cores], ["Memory", size(node.memory_total)],
     ["Container engine", node.profile.container_engine], ["Address", node.seen], ["Version", versionOf(node)],
     ["Labels", Object.entries(node.labels).map((pair) => pair.join("=")).join(", ")],
-    ["Most that work may use", Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
+    ["Resource limits", Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
     ["Allowed", node.capabilities.join(", ")],
     ["What the kernel enforces", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
   ]} />
     ${may("operator", true) && html`<h2>Set or remove labels</h2><${Selection} nodes=${[node]} />`}
-    ${may("viewer", true) && html`<p class="quiet">What its agent has logged: <${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
+    ${may("viewer", true) && html`<p class="quiet">Agent logs: <${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
 }
 
 /** Changes are made by the commands' own routes; what is refused is told in the coordinator's words. */
@@ -66,13 +66,13 @@ function Actions({ node, isAdmin }) {
   const be = (availability) => () => change("POST", `${path}/availability`, { availability });
   const remove = async () => { if (await change("DELETE", path)) location.hash = "#/"; };
   return html`<div class="tools">
-      <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? "What runs there goes on" : ""}>
-        ${isActive ? "No new work" : "Give it work again"}</button>
-      ${isActive && html`<button type="button" onClick=${be("draining")} title="Its work moves to other devices">Move its work away</button>`}
+      <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? "Place no new workloads here; current ones keep running" : ""}>
+        ${isActive ? "Cordon" : "Uncordon"}</button>
+      ${isActive && html`<button type="button" onClick=${be("draining")} title="Move all workloads to other nodes">Drain</button>`}
       ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Remove ...</button>`}
     </div>
     ${asking && html`<${Sure} yes="Remove ${node.name}"
-      text="The cluster refuses the certificate of ${node.name} from then on, and places its work elsewhere. To come back it needs a new token."
+      text="The cluster refuses the certificate of ${node.name} from then on, and places its workloads on other nodes. To come back it needs a new token."
       act=${remove} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }
@@ -84,7 +84,7 @@ function Measured({ uid }) {
   const choose = (name) => html`<button type="button" aria-pressed=${span === name} onClick=${() => setSpan(name)}>${name}</button>`;
   const first = history ? Math.max(0, history.network.length - Math.ceil(seconds * 1000 / history.step_ms)) : 0;
   const known = history ? GRAPHS.filter(([name]) => history[name].slice(first).some((value) => value !== null)) : [];
-  return html`<div class="heading"><h2>Measured</h2> <div class="choice">${Object.keys(SPANS).map(choose)}</div></div>
+  return html`<div class="heading"><h2>Metrics</h2> <div class="choice">${Object.keys(SPANS).map(choose)}</div></div>
     <${Failure} why=${failure} />
     ${history && html`<div class="graphs">${known.map(([name, title, format, least]) => html`<${Graph} key=${name} title=${title}
         from=${history.from_ms + first * history.step_ms} step=${history.step_ms} values=${history[name].slice(first)}

@@ -21,21 +21,21 @@ export function Notifications() {
   const at = useClock(10000);
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   const send = async (name) => {
-    setTrial({ said: `Sending ${name} a trial ...` });
+    setTrial({ said: `Sending ${name} a test message ...` });
     try {
       const { failure: why } = await ask("POST", `${pathOf(name)}/trial`, {});
-      setTrial(why ? { failure: { what: `${name} did not take the trial`, unchanged: why } } : { said: `${name} took the trial.` });
+      setTrial(why ? { failure: { what: `${name} did not receive the test message`, unchanged: why } } : { said: `${name} received the test message.` });
     } catch (why) { setTrial({ failure: why }); }
     again();
   };
   const state = (one) => (one.failure ? html`<span class="bad">${one.failure}${one.waiting > 0 && `; ${counted(one.waiting, "message waits", "messages wait")}`}</span>`
     : one.sent_ms ? `${ago(one.sent_ms, at)} ago` : "–");
-  return html`<p>Each receiver gets one message for a problem, and one when it is over.</p><${Failure} why=${failure} />${question}
+  return html`<p>Each receiver gets one message for a problem, and one when it is resolved.</p><${Failure} why=${failure} />${question}
     ${found.items.length > 0 && html`<${Table} name="Receivers" columns=${["Receiver", "Service", "Last message", "Action"]}>
       ${found.items.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>${cell("Service", one.service)}
         ${cell("Last message", state(one), "text")}
-        <td class="actions"><button type="button" aria-label="Send ${one.name} a trial" onClick=${() => send(one.name)}>Send a trial</button>
-          ${remove(one.name, "It is told of no more problems.", pathOf(one.name))}</td></tr>`)}<//>`}
+        <td class="actions"><button type="button" aria-label="Send ${one.name} a test message" onClick=${() => send(one.name)}>Send a test message</button>
+          ${remove(one.name, "It will get no more notifications.", pathOf(one.name))}</td></tr>`)}<//>`}
     <p role="status">${trial.said}</p><${Failure} why=${trial.failure} />
     <h2>Add a receiver</h2><${NewReceiver} known=${found.items} added=${(name) => { again(); send(name); }} />`;
 }
@@ -63,6 +63,6 @@ function NewReceiver({ known, added }) {
       <label>Name <input ...${plain} value=${typed ?? name} pattern=".*[^. ].*" onInput=${(event) => setName(event.target.value)} /></label></div>
     <label class="whole">URL, which is never shown again <input ...${plain} name="url" /></label>
     <p class="quiet"><code>${form}</code><br />${help}</p>
-    <button class="primary">${isBusy ? "One moment ..." : known.some((one) => one.name === name) ? "Replace it and send a trial" : "Add it and send a trial"}</button>
+    <button class="primary">${isBusy ? "Please wait ..." : known.some((one) => one.name === name) ? "Replace it and send a test message" : "Add it and send a test message"}</button>
     <${Failure} why=${failure} /></form>`;
 }

@@ -114,7 +114,7 @@ export function grantOf({ name, exec, scope }, role) {
 /** Says why somebody does not get inside replicas. */
 export function NoExec() {
   const me = useContext(Me);
-  return html`<p class="panel">This needs the right to go inside replicas, which no role includes. An administrator gives it to you:${" "}
+  return html`<p class="panel">This needs the exec permission, which no role includes. An administrator gives it to you:${" "}
     <${Command} text=${grantOf({ ...me, exec: true }, me.role === "admin" ? "admin" : "operator")} /></p>`;
 }
 
@@ -253,15 +253,15 @@ export function useSome(list, step) {
 
 /** Says that something is not there yet, but only when that takes a moment, or why it does not come. */
 export function Loading() {
-  return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">One moment ...</p>`
-    : html`<h1>No news</h1><p>This page appears by itself as soon as there is news again.</p>`;
+  return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">Please wait ...</p>`
+    : html`<h1>No connection</h1><p>This page loads automatically when the connection is back.</p>`;
 }
 
 /** Returns a page that is loaded when it is opened: the first view stays small. */
 export const lazy = (load, name) => (route) => {
   const [{ module, failure }, setLoaded] = useState({});
   useEffect(() => { load().then((found) => setLoaded({ module: found }), (why) => setLoaded({ failure: why })); }, []);
-  if (failure) return html`<${Failure} why=${{ what: "This page did not arrive. Load it again." }} />`;
+  if (failure) return html`<${Failure} why=${{ what: "This page failed to load. Reload it." }} />`;
   return module ? html`<${module[name]} ...${route} />` : html`<${Loading} />`;
 };
 

@@ -17,11 +17,11 @@ const DAYS = { person: 365, robot: 90, phone: 90 };
 export function People() {
   const [found, failure, again] = useAnswer("/v1/users");
   const cluster = useCluster();
-  if (!found && failure) return html`<h1>People</h1><${Failure} why=${failure} />`;
+  if (!found && failure) return html`<h1>Users</h1><${Failure} why=${failure} />`;
   if (!found || !cluster) return html`<${Loading} />`;
   const admins = found.items.filter((one) => one.role === "admin");
   const list = [...found.items].sort((a, b) => inOrder(a.name, b.name));
-  return html`<h1>People</h1>
+  return html`<h1>Users</h1>
     <${Failure} why=${failure} />
     <${Switch} endpoints=${cluster.api} />
     ${list.length === 0 && html`<p class="quiet">Nobody uses the cluster from another machine yet</p>`}
@@ -37,10 +37,10 @@ function Switch({ endpoints }) {
   const isOn = endpoints.length > 0;
   const turn = async (on) => setNote((await change("POST", "/v1/cluster/api", { on }))?.note || "");
   return html`<div class="panel switch"><div><strong id="switch">Other machines may use this cluster</strong>
-        <p class="quiet">${isOn ? `At ${endpoints.join(", ")}. Everybody needs an invitation or a token.` : "Only the coordinator's machine does. Devices stay connected either way."}</p>
+        <p class="quiet">${isOn ? `At ${endpoints.join(", ")}. Everybody needs an invitation or a token.` : "Only the coordinator's machine does. Nodes stay connected either way."}</p>
         ${note && html`<p class="warn" role="status">Note: ${note}</p>`}</div>
       <button type="button" role="switch" aria-checked=${isOn} aria-labelledby="switch" onClick=${() => (isOn ? setAsking(true) : turn(true))}></button></div>
-    ${isAsking && html`<${Sure} yes="Shut them out" act=${() => turn(false)} close=${() => setAsking(false)}
+    ${isAsking && html`<${Sure} yes="Turn off remote access" act=${() => turn(false)} close=${() => setAsking(false)}
       text="Everybody on another machine is cut off at once, you too if you are on one. On the coordinator's machine it can be turned on again." />`}
     <${Failure} why=${failure} />`;
 }
@@ -53,7 +53,7 @@ function useCredential(change) {
     const life = { lasts_s: days * 86400 };
     if (kind === "robot") {
       const { token, digest } = await newToken();
-      if (await change("POST", path, { digest, ...life })) setMade({ title: `The token of ${name}, good for ${counted(days, "day")}. Nobody can show it again:`, text: token });
+      if (await change("POST", path, { digest, ...life })) setMade({ title: `The token of ${name}, valid for ${counted(days, "day")}. Nobody can show it again:`, text: token });
       return;
     }
     const { text, link, digest } = await newInvitation();
@@ -70,7 +70,7 @@ function useCredential(change) {
     ${made.hint && html`<p class="quiet">${made.hint}</p>`}<${OnlyHere} addresses=${made.addresses || []} /></div>`];
 }
 
-const Scope = ({ value, set, role }) => ["viewer", "operator"].includes(role) && html`<label>Only on devices with <input value=${value}
+const Scope = ({ value, set, role }) => ["viewer", "operator"].includes(role) && html`<label>Only on nodes with <input value=${value}
   placeholder="all, or city=berlin" autocapitalize="none" spellcheck=${false} onInput=${(event) => set(event.target.value.trim())} /></label>`;
 const scopeFor = (role, scope) => (["viewer", "operator"].includes(role) && scope !== "all" ? scope : "");
 const Role = ({ value, set }) => html`<label>Role <select value=${value} onChange=${(event) => set(event.target.value)}>
@@ -94,7 +94,7 @@ function Person({ of: who, isLast, again }) {
     else grant();
   };
   const remove = () => setAsking({
-    text: `All tokens of ${who.name} end at once. ${last}`, yes: `Remove ${who.name}`, act: () => after(change("DELETE", path)),
+    text: `All tokens of ${who.name} are revoked immediately. ${last}`, yes: `Remove ${who.name}`, act: () => after(change("DELETE", path)),
   });
   return html`<li class="panel"><h2>${who.name} <span class="quiet">${[who.kind === "robot" ? "program or screen" : "person", who.scope].filter(Boolean).join(" · ")}</span></h2>
     <form class="tools" aria-label=${who.name} onSubmit=${ask}>
@@ -102,8 +102,8 @@ function Person({ of: who, isLast, again }) {
       <${Scope} value=${scope} role=${role} set=${(label) => setWish({ ...wish, scope: label })} />
       <${Enters} value=${exec} set=${(may) => setWish({ ...wish, exec: may })} />
       <button disabled=${role === who.role && exec === who.exec && scope === (who.scope || "")}>Change the role</button>
-      <button type="button" onClick=${async () => { await give(who.name, who.kind, DAYS[who.kind]); again(); }}>${who.kind === "robot" ? "Make a token" : "New invitation"}</button>
-      ${who.kind === "robot" && html`<button type="button" onClick=${async () => { await give(who.name, "phone", DAYS.phone); again(); }}>New address</button>`}
+      <button type="button" onClick=${async () => { await give(who.name, who.kind, DAYS[who.kind]); again(); }}>${who.kind === "robot" ? "Create a token" : "New invitation"}</button>
+      ${who.kind === "robot" && html`<button type="button" onClick=${async () => { await give(who.name, "phone", DAYS.phone); again(); }}>New sign-in link</button>`}
       <button type="button" class="danger" onClick=${remove}>Remove ...</button></form>
     ${asking && html`<${Sure} ...${asking} close=${() => setAsking(null)} />`}
     <${Failure} why=${failure} />
@@ -114,11 +114,11 @@ function Person({ of: who, isLast, again }) {
 function Tokens({ of: who, revoke }) {
   const at = useClock(10000);
   if (!who.credentials.length) return null;
-  return html`<${Table} name="Tokens: ${who.name}" columns=${["Token", "Good until", "Used last", "Action"]}>
+  return html`<${Table} name="Tokens: ${who.name}" columns=${["Token", "Expires", "Last used", "Action"]}>
     ${who.credentials.map((one) => html`<tr key=${one.credential_id}>
       <th scope="row"><code>${one.credential_id}</code>${one.proof === "invitation" && ` invitation`}</th>
-      ${cell("Good until", one.expired ? "expired" : new Date(one.expires_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))}
-      ${cell("Used last", one.used_ms ? `${ago(one.used_ms, at)} ago` : "–")}
+      ${cell("Expires", one.expired ? "expired" : new Date(one.expires_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "short" }))}
+      ${cell("Last used", one.used_ms ? `${ago(one.used_ms, at)} ago` : "–")}
       <td class="actions"><button type="button" aria-label="Revoke: ${one.credential_id}" onClick=${() => revoke(one.credential_id)}>Revoke</button></td></tr>`)}<//>`;
 }
 
@@ -138,13 +138,13 @@ function LetIn({ again }) {
     again();
   };
   const choice = (value, title) => html`<label><input type="radio" name="kind" checked=${kind === value} onChange=${() => setKind(value)} /> ${title}</label>`;
-  return html`<h2>Let somebody in</h2><div class="columns"><form class="panel steps" onSubmit=${letIn}>
+  return html`<h2>Add a user</h2><div class="columns"><form class="panel steps" onSubmit=${letIn}>
       <fieldset><legend>Who</legend>${choice("person", "A person, who logs in with stratoswarm")}
-        ${choice("phone", "My phone or a screen, which opens this page")}${choice("robot", "A program, which gets a token")}</fieldset>
+        ${choice("phone", "My phone or a screen, which opens this dashboard")}${choice("robot", "A program, which gets a token")}</fieldset>
       <label>Name <input name="name" required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" /></label>
       <${Role} value=${role} set=${setRole} /><${Scope} value=${scope} role=${role} set=${setScope} />
       <label>For how many days <input name="days" type="number" min="1" max="3650" required key=${kind} defaultValue=${DAYS[kind]} /></label>
       <${Enters} value=${exec} set=${setExec} />
-      <button class="primary">${{ robot: "Make a token", person: "Invite", phone: "Make its address" }[kind]}</button></form>
+      <button class="primary">${{ robot: "Create a token", person: "Invite", phone: "Create sign-in link" }[kind]}</button></form>
     <div><${Failure} why=${failure} />${made}</div></div>`;
 }

@@ -12,8 +12,8 @@ export function Problems({ list, isOwn }) {
   const sorted = [...list].sort((a, b) => a.rank - b.rank || inOrder(a.summary, b.summary));
   const [open, away] = [false, true].map((isAway) => sorted.filter((one) => Boolean(one.dismissed_by) === isAway));
   return html`${open.length > 0 && html`<${Rows} list=${open} name="Problems" isOwn=${isOwn} />`}
-    ${away.length > 0 && html`<details class="put-away"><summary>${away.length} put away</summary>
-      <${Rows} list=${away} name="Put away" isOwn=${isOwn} /></details>`}`;
+    ${away.length > 0 && html`<details class="put-away"><summary>${away.length} dismissed</summary>
+      <${Rows} list=${away} name="Dismissed" isOwn=${isOwn} /></details>`}`;
 }
 
 function Rows({ list, name, isOwn }) {
@@ -41,17 +41,17 @@ function Problem({ of: one, at, isOwn }) {
       <div class="rest">
         ${one.detail && html`<p>${one.detail}</p>`}
         ${!sole && workloads.length > 0 && html`<${Affected} list=${workloads} />`}
-        ${who ? html`<p class="quiet">${userOf(who)} put it away ${ago(one.dismissed_ms, at)} ago</p>`
+        ${who ? html`<p class="quiet">${userOf(who)} dismissed it ${ago(one.dismissed_ms, at)} ago</p>`
     : !sole && one.next_step && html`<${Advice} text=${one.next_step} />`}</div>
       <${Failure} why=${failure} /></div>
     <button type="button" class="unfold" aria-expanded=${isOpen} aria-label="Details: ${one.summary}" onClick=${() => setOpen(!isOpen)}>
       ${isOpen ? "▴" : "▾"}</button>
     <div class="tools rest">
-      ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "What it wrote"}</a>`}
+      ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "Logs"}</a>`}
       ${may("admin") && one.recoverable?.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
       ${nodes.length > 1 && html`<a class="button" href="#/?find=problem:${one.problem_id}">Show them</a>`}
       ${may("operator", true) && html`<button type="button" onClick=${toggle}
-        aria-label="${who ? "Show again" : "Put away"}: ${one.summary}">${who ? "Show again" : "Put away"}</button>`}</div></li>`;
+        aria-label="${who ? "Show again" : "Dismiss"}: ${one.summary}">${who ? "Show again" : "Dismiss"}</button>`}</div></li>`;
 }
 
 const Affected = ({ list }) => html`<p>It affects ${list.slice(0, NAMED).map((one, at) => html`${at > 0 && ", "}

@@ -21,7 +21,7 @@ export function Recovery({ path: [node = ""] }) {
   const planned = job?.ended && !job.code ? job.recovery.filter((one) => one.state === "planned") : [];
   return html`<h1>Recover ${node}</h1>
     <p><label>Restore on <select value=${to} disabled=${Boolean(job && !job.ended)} onChange=${(event) => setTo(event.target.value)}>
-      <option value="">the device that fits best</option>${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
+      <option value="">the node that fits best</option>${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
     <${Failure} why=${failure} />
     <div aria-live="polite">${job ? html`<ul class="rows"><${Transfer} of=${job} again=${again} /></ul>` : !failure && html`<${Loading} />`}</div>
     ${job?.recovery.length > 0 && html`<${Table} name="Apps of ${node}" columns=${["App", "State", "Restore to", "Backup", "Note"]}>

@@ -40,22 +40,22 @@ function Form() {
   return html`<form onSubmit=${start}><div class="columns"><div class="panel steps">
       <fieldset><legend>What</legend>${choice("container", "Image")}${choice("process", "Command")}</fieldset>
       ${isImage ? html`<label>Image <input name="image" ref=${first} required placeholder="nginx:1.27" autocomplete="off" autocapitalize="none" /></label>
-        <label>Command <input name="command" placeholder="that of the image" autocomplete="off" spellcheck="false" /></label>`
+        <label>Command <input name="command" placeholder="the image's default" autocomplete="off" spellcheck="false" /></label>`
     : html`<label>Command <textarea name="command" required rows="4" cols="60" placeholder="sh runs these lines" spellcheck="false"
         autocapitalize="none"></textarea></label>`}
       <div class="tools"><label>It listens on port <input name="port" type="number" min="1" max="65535" value=${port}
           onInput=${(event) => setPort(event.target.value)} /></label>
         ${port && mayPublish && html`<label>Publish it at <input name="publish" type="number" min="1" max="65535" placeholder="no port"
           defaultValue=${freePort(work)} /></label>`}</div>
-      <div class="tools"><label>Name <input name="name" autocomplete="off" autocapitalize="none" placeholder="made up" /></label>
+      <div class="tools"><label>Name <input name="name" autocomplete="off" autocapitalize="none" placeholder="generated" /></label>
         <label>Replicas <input name="replicas" type="number" min="1" max="10000" defaultValue="1" required /></label></div>
       <label>It is <select name="mode" key=${isService}>
-        <option value="service" defaultSelected=${isService}>a service: started again whenever it ends</option>
+        <option value="service" defaultSelected=${isService}>a service: restarts whenever it exits</option>
         <option value="batch" defaultSelected=${!isService}>a task: runs until it is done</option></select></label></div>
-    <div class="panel steps whole-width"><h2>If it needs more</h2>
+    <div class="panel steps whole-width"><h2>Advanced options</h2>
       <label>Variables <textarea name="env" rows="5" placeholder="NAME=VALUE" spellcheck=${false} autocapitalize="none"></textarea></label>
       <label>A folder whose data is kept <input name="volume" placeholder=${isImage ? "/var/lib/data" : "data"} autocapitalize="none" /></label>
-      <label>Most memory, in MB <input name="memory" type="number" min="1" placeholder="any" /></label>
+      <label>Memory limit (MB) <input name="memory" type="number" min="1" placeholder="any" /></label>
       <p class="quiet">All other options: <a href="#/run/file">a Compose file</a>, or <${Command} text="stratoswarm run --help" /></p></div></div>
     <button class="primary">Start</button></form>
     <${Failure} why=${mistake || failure} />`;

@@ -11,7 +11,7 @@ function labelsOf(text) {
 
 /** The labels of some devices; with `isMany`, whether they get work too. */
 export function Selection({ nodes, isMany }) {
-  const [each, status, failure, refuse] = useEach(nodes, "device", (node) => `/v1/nodes/${node.node_uid}`);
+  const [each, status, failure, refuse] = useEach(nodes, "node", (node) => `/v1/nodes/${node.node_uid}`);
   const label = async (event) => {
     event.preventDefault();
     const box = event.target.elements.labels;
@@ -21,8 +21,8 @@ export function Selection({ nodes, isMany }) {
   };
   const be = (availability, title) => html`<button type="button" onClick=${() => each("POST", "availability", { availability })}>${title}</button>`;
   return html`<form class="tools" onSubmit=${label}>
-      ${isMany && html`<strong>${counted(nodes.length, "device")}</strong>
-        ${be("cordoned", "No new work")}${be("draining", "Move work away")}${be("active", "Give work again")}`}
+      ${isMany && html`<strong>${counted(nodes.length, "node")}</strong>
+        ${be("cordoned", "Cordon")}${be("draining", "Drain")}${be("active", "Uncordon")}`}
       <input name="labels" required aria-label="Labels to set or remove" placeholder="city=berlin old-" autocapitalize="none" spellcheck=${false} />
       <button>Label</button>${status}</form><${Failure} why=${failure} />`;
 }

@@ -46,18 +46,18 @@ function Owner({ name, list, silent, again }) {
     onClick=${() => setOpen(open === title ? "" : title)}>${title} ...</button>`;
   const Form = open === "Move" ? Move : Backup;
   const removal = (one) => remove(`${one.name} of ${one.service || one.workload} on ${one.node}`,
-    one.lost ? "Its lost data is given up, and its app begins empty." : `Its ${size(one.size)} of data are destroyed for good.`,
+    one.lost ? "Its lost data is given up, and its app starts empty." : `Its ${size(one.size)} of data are deleted permanently.`,
     `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`);
   return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
       <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
     ${open && html`<${Form} name=${name} list=${list} begun=${() => { setOpen(""); again(); }} />`}${question}
-    <${Table} name="Volumes of ${name}" columns=${["Volume", "Of", "Device", "Size", "Last used", "Last backup", "Action"]}>
+    <${Table} name="Volumes of ${name}" columns=${["Volume", "Service", "Node", "Size", "Last used", "Last backup", "Action"]}>
       ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.name}</th>
-        ${cell("Of", `${one.service || one.workload}${one.replica ? `, replica ${one.replica}` : ""}`)}
-        ${cell("Device", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
+        ${cell("Service", `${one.service || one.workload}${one.replica ? `, replica ${one.replica}` : ""}`)}
+        ${cell("Node", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
-        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed device" : ""}` : html`<span class="warn">never</span>`)}
+        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed node" : ""}` : html`<span class="warn">never</span>`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 
@@ -84,8 +84,8 @@ function Backup({ name, begun }) {
 
 function Move({ name, list, begun }) {
   const names = useTakers((node) => !list.every((one) => one.node_uid === node.node_uid));
-  return html`<${Transfer} label="To the device" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
-    <p>${names?.length === 0 ? "No other device takes work." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
+  return html`<${Transfer} label="To the node" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
+    <p>${names?.length === 0 ? "No other node accepts workloads." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
 }
 
 // ---- images
@@ -101,9 +101,9 @@ function Images() {
     ${shown.length > 0 && html`<${Table} name="Images" columns=${["Image", "Size", "For", "Pushed", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>${cell("Size", size(one.size))}
         ${cell("For", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${userOf(one.pushed_by)}`)}${cell("Used by", usersOf(one))}
-        <td class="actions">${isOperator && !one.used_by.length && remove(one.name, "Devices can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
+        <td class="actions">${isOperator && !one.used_by.length && remove(one.name, "Nodes can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
       </tr>`)}<//>${more}`}
-    <p>An image of your machine runs on every device without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
+    <p>An image of your machine runs on every node without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
 }
 
 // ---- secrets
@@ -118,7 +118,7 @@ function Secrets() {
     ${shown.length > 0 && html`<${Table} name="Secrets" columns=${["Secret", "Set", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>
         ${cell("Set", `${ago(one.set_ms, at)} ago by ${userOf(one.set_by)}`)}${cell("Used by", usersOf(one))}
-        <td class="actions">${!one.used_by.length && remove(one.name, "Nobody can bring its value back.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
+        <td class="actions">${!one.used_by.length && remove(one.name, "Its value cannot be recovered.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
     <h2>Set a secret</h2><${NewSecret} known=${found.items} again=${again} />`;
 }
 

@@ -10,7 +10,7 @@ const PIECE = 4000;
 const KEYS = { Esc: "\x1b", Tab: "\t" };
 const ARROWS = [["←", "Left", "D"], ["↑", "Up", "A"], ["↓", "Down", "B"], ["→", "Right", "C"]];
 const THEME = { background: "#0e1312", foreground: "#e6ecea", cursor: "#63cdb9", selectionBackground: "#2f5a52" };
-const BROKEN = { what: "The connection to the shell has ended", unchanged: "A proxy in front of this page has to pass on a WebSocket" };
+const BROKEN = { what: "The connection to the shell was closed", unchanged: "A proxy in front of this page has to pass on a WebSocket" };
 
 /**
  * Returns a document for xterm.js, and what removes its styles. It writes styles as text, which the content policy forbids;
@@ -104,13 +104,13 @@ function Screen({ path, again }) {
     };
     Promise.all(["xterm.js", "xterm_fit.js", "xterm.css"].map(load)).then(
       () => { if (close) [terminal.current, close] = openTerminal(place.current, path, typed, setEnd); },
-      () => setEnd({ failure: { what: "The terminal did not arrive" } }));
+      () => setEnd({ failure: { what: "The terminal failed to load" } }));
     return () => { close(); close = null; };
   }, []);
   const press = (act) => () => { if (terminal.current) { act(terminal.current); terminal.current.focus(); } };
   const arrow = (letter) => press((it) => it.input(`\x1b${it.modes.applicationCursorKeysMode ? "O" : "["}${letter}`));
   return html`${end ? html`<${Failure} why=${end.failure} /><div class="tools filters">
-        ${!end.failure && html`<span role="status">The shell has ended${end.exit ? ` with code ${end.exit}` : ""}.</span>`}
+        ${!end.failure && html`<span role="status">The shell has exited${end.exit ? ` with code ${end.exit}` : ""}.</span>`}
         <button type="button" class="primary" onClick=${again}>Open a new shell</button></div>`
     : html`<div class="tools filters keys">
         ${Object.entries(KEYS).map(([name, text]) => html`<button type="button" onClick=${press((it) => it.input(text))}>${name}</button>`)}

@@ -36,13 +36,13 @@ export function Transfer({ of: one, again }) {
 const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose an earlier backup" : one.fields.hint);
 
 /** A form has a choice where the command has `--to`. */
-const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another device, such as $1"));
+const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another node, such as $1"));
 
 /** Returns a title and a request for each node of each folder; folders that are named for backups come first. */
 export const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
   .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
 
-export const NoFolder = () => html`<p>No device shares a folder for backups. To share one, run <code>swarmlet share /mnt/disk/backups</code> on a device.</p>`;
+export const NoFolder = () => html`<p>No node shares a folder for backups. To share one, run <code>swarmlet share /mnt/disk/backups</code> on a node.</p>`;
 
 /** Returns the names of the devices that take work, once they are known. */
 export function useTakers(fits = () => true) {

@@ -15,10 +15,10 @@ export function Waiting() {
   return html`<h1>Devices that ask to join</h1>
     <div class="tools"><span>${cluster.pairing ? "Devices without a token may ask to join." : "Devices need a token to join."}</span>
       ${isAdmin && html`<button type="button" onClick=${() => change("POST", "/v1/cluster/pairing", { on: !cluster.pairing })}>
-        ${cluster.pairing ? "Let them ask no more" : "Let them ask without one"}</button>`}</div>
+        ${cluster.pairing ? "Turn off join requests" : "Allow join requests"}</button>`}</div>
     <${Failure} why=${refused} />
     ${cluster.pairing && html`<p>On the device: <${Command} text="swarmlet discover-and-join" /></p>`}
-    ${list.length === 0 ? html`<p class="quiet">Nobody waits</p>` : isAdmin && html`<p>Approve a device only if it shows the same code.</p>
+    ${list.length === 0 ? html`<p class="quiet">No devices are waiting</p>` : isAdmin && html`<p>Approve a device only if it shows the same code.</p>
       <p><label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
         They may run containers</label></p>`}
     <ul class="plain">${list.map((one) => html`<li key=${one.pairing_id} class="panel">

@@ -4,7 +4,7 @@ import { html, useState } from "./vendor/preact.js";
 const SCORES = 6;
 const NAMED = 8;
 // Parts of a score whose names do not explain themselves.
-const PLAIN = { "spares GPUs": "takes no GPU device from other work", mains: "not on battery", "keeps limits": "can enforce its limits" };
+const PLAIN = { "spares GPUs": "leaves GPU nodes free", mains: "not on battery", "keeps limits": "can enforce its limits" };
 const plain = (name) => PLAIN[name] || name;
 
 export function Why({ placement, note }) {
@@ -15,7 +15,7 @@ export function Why({ placement, note }) {
   return html`${placement.length > 1 && html`<p><label>Replica <select value=${placement.indexOf(one)}
       onChange=${(event) => setAt(Number(event.target.value))}>${placement.map((each, index) => html`
         <option value=${index}>${each.replica}${each.node ? ` · ${each.node}` : ` · waits`}</option>`)}</select></label></p>`}
-    ${one.node === null && html`<p><strong>No device can take it</strong></p>`}
+    ${one.node === null && html`<p><strong>No node can run it</strong></p>`}
     ${one.scores.length > 0 && html`<${Scores} of=${one} />`}
     ${one.refused.length > 0 && html`<${Refused} list=${one.refused} />`}`;
 }
@@ -26,12 +26,12 @@ function Scores({ of: one }) {
   const names = [...new Set(scores.flatMap((score) => Object.keys(score.parts)))];
   const most = Math.max(...scores.map((score) => Object.values(score.parts).reduce((sum, part) => sum + Math.max(0, part), 0)), 0.01);
   const equal = scores.filter((score) => Math.abs(score.total - scores[0].total) < 0.005).length;
-  const verdict = scores.length === 1 ? `${one.node} is the only device that fits`
-    : equal > 1 ? `${equal} devices fit equally well; ${one.node} was first` : `${one.node} suits it best of ${scores.length} devices`;
+  const verdict = scores.length === 1 ? `${one.node} is the only node that fits`
+    : equal > 1 ? `${equal} nodes fit equally well; ${one.node} was first` : `${one.node} suits it best of ${scores.length} nodes`;
   return html`${one.node && html`<p>${verdict}</p>`}<details><summary>Details</summary>
-    <p class="quiet">Of the devices that fit, the one with the most points gets the replica.</p>
+    <p class="quiet">Of the nodes that fit, the one with the most points gets the replica.</p>
     <ul class="legend">${names.map((name, at) => html`<li><span class="swatch part${at % 12}"></span> ${plain(name)}</li>`)}</ul>
-    <table class="scores"><thead><tr><th scope="col">Device</th><th scope="col">Points</th><th scope="col">Made of</th></tr></thead>
+    <table class="scores"><thead><tr><th scope="col">Node</th><th scope="col">Points</th><th scope="col">Breakdown</th></tr></thead>
     <tbody>${scores.slice(0, SCORES).map((score) => html`<tr key=${score.node}>
       <th scope="row">${score.node === one.node ? html`<strong>✓ ${score.node}</strong>` : score.node}</th><td>${score.total.toFixed(2)}</td>
       <td><svg viewBox="0 0 100 6" preserveAspectRatio="none" role="img" aria-label=${told(score)}>${bars(score, names, most)}</svg>
@@ -40,7 +40,7 @@ function Scores({ of: one }) {
 }
 
 const told = (score) => Object.entries(score.parts).filter(([, value]) => value)
-  .map(([name, value]) => `${plain(name)} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || "the only one that fits";
+  .map(([name, value]) => `${plain(name)} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || "the only node that fits";
 
 function bars(score, names, most) {
   let x = 0;
@@ -56,6 +56,6 @@ function Refused({ list }) {
   const reasons = new Map();
   for (const one of list) reasons.set(one.reason, [...(reasons.get(one.reason) || []), one.node]);
   return html`<ul class="plain refused">${[...reasons].sort(([, a], [, b]) => b.length - a.length).map(([reason, nodes]) => html`
-    <li key=${reason}><strong>${reason}</strong> <span class="quiet">${nodes.slice(0, NAMED).join(", ")}
+    <li key=${reason}><strong>${reason}</strong> <span class="quiet">on ${nodes.slice(0, NAMED).join(", ")}
       ${nodes.length > NAMED && ` and ${nodes.length - NAMED} more`}</span></li>`)}</ul>`;
 }

@@ -119,7 +119,7 @@ async function answerTo(method, path, body, session) {
   try {
     answer = await fetch(HOME + path, { method, headers, body: body instanceof Uint8Array ? body : JSON.stringify(body) });
   } catch {
-    throw new Refusal({ code: "", what: "The server of this page does not answer. If  stratoswarm ui  has ended, run it again." });
+    throw new Refusal({ code: "", what: "The dashboard's server does not answer. If  stratoswarm ui  has exited, run it again." });
   }
   if (answer.ok) return answer;
   if (answer.status === 401) setState("signed-out");

@@ -15,7 +15,7 @@ import { Links, modeOf, WorkState } from "./work.js";
 
 const SHOWN = 50;
 const PHASES = {
-  canary: "tried on a few replicas first", rolling: "replicas are exchanged", reverting: "the last good one comes back", paused: "paused",
+  canary: "tried on a few replicas first", rolling: "replacing replicas", reverting: "rolling back to the last good version", paused: "paused",
 };
 const FINISHED = ["succeeded", "failed", "stopped"];
 const OVER = [...FINISHED, "lost"];
@@ -34,7 +34,7 @@ export function Workload({ path: [ref] }) {
   const problems = known.filter(({ workloads }) => workloads.some((part) => part.workload_id === one.workload_id));
   const isExplained = one.state === "scheduled" || problems.some(({ detail, kind }) => detail.includes(one.reason) || kind === "nodes-down");
   const waits = one.state === "pending";
-  const why = html`<h2>${waits ? "Why it waits" : "Why it runs there"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
+  const why = html`<h2>${waits ? "Why it is pending" : "Why it runs there"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
   const devices = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
   const isOver = FINISHED.includes(one.state);
   const hasFailed = one.update?.failed && problems.some(({ kind, dismissed_by: who }) => kind === "update-failed" && !who);
@@ -49,7 +49,7 @@ export function Workload({ path: [ref] }) {
     <div>${isOperator && html`<${isOver ? Again : Actions} of=${one} />`}</div>
     <div>${waits && why}</div>
     <div>${hasFailed && html`<${FailedOutput} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
-    <div>${one.assignments.length > 0 && html`<h2>Output</h2>
+    <div>${one.assignments.length > 0 && html`<h2>Logs</h2>
       <div><${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} /></div>
       <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} hasShell=${isOperator} /></div>`}</div>
     <div><${Versions} of=${one} mayChange=${isOperator && !isOver} /></div>
@@ -81,7 +81,7 @@ function Update({ of: { workload_id: id, update }, isOperator }) {
       <progress max=${update.wanted} value=${update.updated}></progress> ${update.updated}/${update.wanted}</label>
     ${(update.why || (!update.failed && update.reason)) && html`<p>${update.why || update.reason}</p>`}
     ${isOperator && html`<div class="tools">
-      ${update.phase === "paused" ? button("resume", "Resume") : button("pause", "Pause")} ${button("revert", "Go back")}</div>`}
+      ${update.phase === "paused" ? button("resume", "Resume") : button("pause", "Pause")} ${button("revert", "Roll back")}</div>`}
     <${Failure} why=${failure} /></div>`;
 }
 
@@ -103,10 +103,10 @@ function Actions({ of: one }) {
       ${one.spec.mode === "cron" ? html`<button type="button" onClick=${() => change("POST", `${path}/trigger`, {})}>Run now</button>`
     : html`<button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>Restart</button>`}
       <a class="button" href="#/run/file?edit=${one.workload_id}">Edit</a>
-      ${one.running > 0 && html`<a class="button" href="#/shell/${one.workload_id}">Shell</a>${isRelayed() && toggle("Open for me")}`}
+      ${one.running > 0 && html`<a class="button" href="#/shell/${one.workload_id}">Shell</a>${isRelayed() && toggle("Port forward")}`}
       ${toggle("Stop", "danger")}</form>
-    ${asking === "Open for me" && html`<${Forward} of=${one} />`}
-    ${asking === "Stop" && html`<${Sure} text="All replicas of ${one.name} end." yes="Stop ${one.name}"
+    ${asking === "Port forward" && html`<${Forward} of=${one} />`}
+    ${asking === "Stop" && html`<${Sure} text="All replicas of ${one.name} will stop." yes="Stop ${one.name}"
       act=${() => change("POST", `${path}/stop`, {})} close=${() => setAsking("")} />`}
     <${Failure} why=${failure} />`;
 }
@@ -173,10 +173,10 @@ function Replicas({ id, list, at, hasShell }) {
   const isPast = (place) => ["stopped", "lost"].includes(place.state);
   const past = list.every(isPast) ? 0 : list.filter(isPast).length;
   const [shown, more] = useSome(list.filter((place) => isWhole || !past || !isPast(place)).sort((a, b) => rank(a) - rank(b)), SHOWN);
-  return html`<${Table} name="Replicas" columns=${["Replica", "Device", "Status", "Since", "Processor", "Memory", "Restarts", "Version", "Why", ...(hasShell ? ["Action"] : [])]}>
+  return html`<${Table} name="Replicas" columns=${["Replica", "Node", "Status", "Since", "CPU", "Memory", "Restarts", "Version", "Why", ...(hasShell ? ["Action"] : [])]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
-        ${cell("Device", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
-        ${cell("Since", ago(one.since_ms, at))}${cell("Processor", percent(used(one).permille))}${cell("Memory", memoryOf(used(one)) || "–")}
+        ${cell("Node", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
+        ${cell("Since", ago(one.since_ms, at))}${cell("CPU", percent(used(one).permille))}${cell("Memory", memoryOf(used(one)) || "–")}
         ${cell("Restarts", one.restarts)}${cell("Version", one.version)}${cell("Why", withLocalTimes(one.reason) || null, "text")}
         ${hasShell && html`<td class="actions">${stateOf(one) !== "down" && one.state === "running" && html`<a class="button"
           href="#/shell/${id}?replica=${one.replica}" aria-label="Shell in replica ${one.replica}">Shell</a>`}</td>`}</tr>`)}<//>

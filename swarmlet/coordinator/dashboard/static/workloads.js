@@ -27,10 +27,10 @@ export function Workloads({ query }) {
   const list = found(every, query.find, describe).sort(worstFirst);
   return html`<div class="heading"><h1>Apps</h1>${may("operator") && html`<a class="button primary" href="#/run">Run an app</a>`}</div>
     <div class="tools filters"><${Find} value=${query.find} example="shop nginx down" />
-      <button type="button" onClick=${showFinished}>Show finished ones</button></div>
+      <button type="button" onClick=${showFinished}>Show finished</button></div>
     <${Failure} why=${refused} />
     ${list.length > 0 ? html`<${List} of=${list} mayTick=${may("operator")} />`
-    : html`<p class="quiet">${every.length ? "No app has all of these words" : "Nothing runs yet"}</p>`}`;
+    : html`<p class="quiet">${every.length ? "No app matches your search" : "Nothing runs yet"}</p>`}`;
 }
 
 function List({ of: list, mayTick }) {
@@ -43,7 +43,7 @@ function List({ of: list, mayTick }) {
       ${chosen.length > 0 && html`<${Ticked} of=${chosen} />`}</div>`}
     <${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
-        <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Tick ${one.name}" checked=${ticked.has(one.workload_id)}
+        <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Select ${one.name}" checked=${ticked.has(one.workload_id)}
           onChange=${(event) => tick([one.workload_id], event.target.checked)} /> `}<a href="#/workloads/${one.workload_id}">${wholeName(one)}</a></th>
         ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
         ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", withLocalTimes(one.reason) || null, "text")}
@@ -56,10 +56,10 @@ function Ticked({ of: list }) {
   return html`<div><div class="tools"><strong>${counted(list.length, "app")}</strong>
       <button type="button" onClick=${() => each("POST", "restart", {})}>Restart</button>
       <button type="button" class="danger" aria-expanded=${isAsking} onClick=${() => setAsking(!isAsking)}>Stop ...</button>${status}</div>
-    ${isAsking && html`<${Sure} text="All replicas of ${few(list.map((one) => one.name), 8)} end." yes="Stop ${counted(list.length, "app")}"
+    ${isAsking && html`<${Sure} text="All replicas of ${few(list.map((one) => one.name), 8)} will stop." yes="Stop ${counted(list.length, "app")}"
       act=${() => each("POST", "stop", {})} close=${() => setAsking(false)} />`}<${Failure} why=${failure} /></div>`;
 }
 
 const what = (one) => [one.spec.image, line(one.spec.command)].filter(Boolean).join(" ");
 const describe = (one) => `app:${one.spec.app || ""} ${one.name} state:${stateOf(one)} image:${what(one)} ${one.reason}
-  ${one.assignments.map((place) => `device:${place.node}`).join(" ")}`;
+  ${one.assignments.map((place) => `node:${place.node} device:${place.node}`).join(" ")}`;

@@ -12,12 +12,12 @@ from typing import Any, Final
 
 from swarmlet.manifests.kubernetes.object_reader import Part, Remark, Remarks
 
-_TEXT: Final = "a text: put it in quotes"
+_TEXT: Final = "a string: put it in quotes"
 _NUMBER: Final = "a whole number, without quotes"
 _FLAG: Final = "true or false, without quotes"
 _LIST: Final = "a list"
 _MAP: Final = "a mapping"
-_PORT: Final = "a whole number or a text"
+_PORT: Final = "a whole number or a string"
 _QUANTITY: Final = "a quantity such as 500m or 64Mi"
 #: The one ``port`` that is a mapping, in an Ingress.
 _BACKEND_PORT: Final = (".backend.service.port", ".defaultBackend.service.port")

@@ -194,7 +194,7 @@ def _value(kind: str, raw: int | bytes, budget: Iterator[int]) -> Any:
         try:
             return raw.decode()
         except UnicodeDecodeError:
-            raise ProtobufError("a text in it is not UTF-8") from None
+            raise ProtobufError("a string in it is not UTF-8") from None
     if kind in {"raw", "bytes"}:
         return raw if kind == "raw" else base64.b64encode(raw).decode()
     if kind in {"either", "quantity"}:

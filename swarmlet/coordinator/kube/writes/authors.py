@@ -59,7 +59,7 @@ def check_image(
             raise error(
                 Code.KEEPS_SEALED_VALUES,
                 name=spec.own_name,
-                part="its image, which was pushed anew,",
+                part="its image, which was pushed again,",
                 user=access.shown,
             )
 

@@ -433,7 +433,7 @@ def _while_paused(member: _Member, record: Record) -> Iterator[str]:
     """Yield what waits in a paused object, and what does not."""
     yield from record.waits if member.result.is_ready and record.waits != HELD else ()
     for row in (row for row in member.rows if row.rollout.phase in EXCHANGING):
-        yield f"the update that has begun goes on:  stratoswarm update pause {row.spec.name}  holds it"
+        yield f"the update that has begun continues:  stratoswarm update pause {row.spec.name}  holds it"
 
 
 def _is_scalable(row: WorkloadRecord) -> bool:

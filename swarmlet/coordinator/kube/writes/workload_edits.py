@@ -43,7 +43,7 @@ def note_metadata(
 ) -> None:
     """Stage a record with the labels and annotations of an object; ``earlier`` is the one that it has."""
     if staging.context.access.scope:
-        sentence = "whoever may use a part of the cluster cannot store labels or annotations: leave them"
+        sentence = "a restricted user cannot store labels or annotations: leave them unchanged"
         raise invalid(key, [Remark("metadata", sentence)])
     fingerprints = {row.workload_id: "" for row in rows}
     if earlier is None or not earlier.fingerprints.keys() & fingerprints.keys():
@@ -105,7 +105,7 @@ class WorkloadEdit:
             self._staging.warnings[:] = map(str, remarks)
             is_internal = after["spec"].get("type") in {None, "ClusterIP"}
             if is_internal and not remarks and not any(map(_has_names, self._rows.values())):
-                reason = f"{self._key.name} has no application, or takes no part in its names"
+                reason = f"{self._key.name} has no app, or takes no part in its names"
                 self._staging.warnings.append(f"the name {service.name} is not found: {reason}")
         return service in new.uses
 

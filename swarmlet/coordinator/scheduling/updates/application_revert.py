@@ -111,7 +111,7 @@ def _after_later_failure(row: WorkloadRecord, steer: Steer) -> Steer:
         return steer
     if steer.version == row.version:
         return replace(steer, rollout=replace(rollout, revision=steer.rollout.revision, probation=None))
-    reason = f"version {row.version} came back and failed too: {steer.rollout.reason}"
+    reason = f"version {row.version} failed too after the rollback: {steer.rollout.reason}"
     reverted = replace(
         steer.rollout, newest=rollout.newest, failed=rollout.failed, reason=reason, probation=None
     )
@@ -179,7 +179,7 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
     for record in new:
         if record.state is AssignmentState.SUCCEEDED and not is_usual:
             if row.spec.ports:
-                return Why(f"replica {record.replica} ended, and its ports lead nowhere")
+                return Why(f"replica {record.replica} exited, so nothing answers on its ports")
             if _is_early(row, record, earlier):
                 stop = f"stratoswarm stop {shown_name(cluster, row.spec)}"
                 return Why(
@@ -266,12 +266,12 @@ def _remarks(
         earlier = {shown_name(cluster, row.spec): row.rollout.good or row.rollout.previous for row in rows}
         # The sentence stays after the command, and without the version a second one would undo the first.
         back = f"stratoswarm update revert {min(earlier)} --to {earlier[min(earlier)]}"
-        yield f"{few(sorted(earlier), _NAMED)} stayed new, since {cause} (back: {back})"
+        yield f"{few(sorted(earlier), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
     tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:
         yield f"what {few(sorted(tasks), _NAMED)} did is not undone"
     if added := {row.spec.own_name for row in created} - tasks:
-        yield f"{few(sorted(added), _NAMED)} stayed, with no earlier version to go back to"
+        yield f"{few(sorted(added), _NAMED)} stayed, with no earlier version to roll back to"
 
 
 def _steer(row: WorkloadRecord, why: Why | None, remarks: str, now_ms: int) -> Steer:

@@ -38,7 +38,7 @@ def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> Why 
         return fault
     for copy, end_ms in deadlines(workload, copies):
         if observed.now_ms > end_ms:
-            reason = f"no replica got further in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
+            reason = f"no replica made progress in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
             return Why(reason, _cause(copy))
     return None
 
@@ -99,13 +99,13 @@ def unhealthy_reason(copy: Copy) -> str:
     """Return the replica, its node, and why it is not healthy."""
     record = copy.record
     if record is None:
-        return f"{copy.name}: no node takes it"
+        return f"{copy.name}: no node can run it"
     if copy.sidecar:
         return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
     if copy.is_silent:
         return f"{copy.name}: it does not listen on its ports"
     is_running = record.state is AssignmentState.RUNNING
-    silent = "it has not answered its health check well" if is_running else f"it is {record.state}"
+    silent = "it has not passed its health check" if is_running else f"it is {record.state}"
     return f"{copy.name}: {without_retry(record) or silent}"
 
 
@@ -198,7 +198,7 @@ def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now)
             faults[copy.number] = fault.reason
         elif is_late:
             faults[copy.number] = (
-                f"its new copy did not get well in {deadline_s:g} s; {unhealthy_reason(copy)}"
+                f"its new replica did not become healthy in {deadline_s:g} s; {unhealthy_reason(copy)}"
             )
     return faults
 

@@ -198,7 +198,7 @@ def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -
         raise _not_placed(place, "this replica is not wanted")
     node = db.execute("SELECT removed_ms FROM node WHERE node_uid = ?", (place.node_uid,)).fetchone()
     if node is None or node[0] is not None:
-        raise _not_placed(place, "the node is no member")
+        raise _not_placed(place, "the node is not a member")
     newest = queries.epoch(db, place.workload_id, place.replica)
     if place.epoch <= newest:
         raise _not_placed(place, f"epoch {place.epoch} does not follow {newest}")

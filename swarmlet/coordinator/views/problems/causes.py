@@ -29,7 +29,7 @@ _SENTENCES: Final = {
     ProblemKind.WORK_UNREACHABLE: ("{} cannot be reached",) * 2,
     ProblemKind.WORK_WAITS: ("{} waits", "{} wait"),
     ProblemKind.WORK_AILING: ("{} is degraded", "{} are degraded"),
-    ProblemKind.NODES_AILING: ("{} needs a look", "{} need a look"),
+    ProblemKind.NODES_AILING: ("{} needs attention", "{} need attention"),
     ProblemKind.NODES_LATE: ("{} does not answer", "{} do not answer"),
 }
 
@@ -126,7 +126,7 @@ def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[Affect
     if main.kind is ProblemKind.UPDATE_FAILED and main.workload and not main.cause.other:
         workloads = [main.workload]  # the others were only rolled back with it
     names = [one.name for one in nodes or workloads]
-    subject = f"{len(names)} devices" if len(nodes) > _NAMED else few(names, _NAMED)
+    subject = f"{len(names)} nodes" if len(nodes) > _NAMED else few(names, _NAMED)
     return _SENTENCES[main.kind][len(names) > 1].format(subject)
 
 

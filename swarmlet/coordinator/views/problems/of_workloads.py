@@ -187,7 +187,7 @@ def _of_exit(row: WorkloadRecord, status: WorkloadStatus, workload: AffectedWork
         key,
         ProblemKind.WORK_DOWN,
         key,
-        "it exited with code 0 and is not restarted, so its ports lead nowhere",
+        "it exited with code 0 and is not restarted, so nothing answers on its ports",
         f"{_LOGS} {name};  if it is meant to exit:  stratoswarm stop {name}",
         status.since_ms,
         workload=workload,
@@ -270,5 +270,5 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     if status.cause.kind == CauseKind.NO_NAMES:
         summary = "{} cannot reach other services"
         return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary, status.reason)
-    summary = "The update of {} is held up" if row.rollout.obstacle else ""
+    summary = "The update of {} is blocked" if row.rollout.obstacle else ""
     return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary)

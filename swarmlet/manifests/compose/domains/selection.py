@@ -73,7 +73,7 @@ def _checked(route: Route, container: Container, objection: Callable[[str, Domai
         return route.refused(f"it names none of the ports {few([*map(str, container.ports)], 5)}")
     port = route.port or "".join(map(str, container.ports))
     if port and not (re.match(r"[0-9]{1,5}\Z", port) and 0 < int(port) < 65536):
-        return route.refused(f"{port[:40]!r} is no port")
+        return route.refused(f"{port[:40]!r} is not a port")
     route = route._replace(port=port)
     return route if route.problem else route.refused(objection(route.service, _domain(route)))
 

@@ -9,10 +9,10 @@ from typing import Final
 from swarmlet.model.paths import is_in
 
 ENGINE: Final = (
-    "with the engine's socket it could do anything on the device. Instead,  ports  and  x-domain  publish"
+    "with the engine's socket it could do anything on the node. Instead,  ports  and  x-domain  publish"
     " services,  stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
 )
-ZONE: Final = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
+ZONE: Final = "does not set the node's time zone: write  TZ: Europe/Berlin  in  environment"
 _MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
 _OF_ENGINE: Final = (
     "these files belong to the engine:  stratoswarm logs  shows what workloads write, and  stratoswarm top "

@@ -26,6 +26,6 @@ def obstacles(mounts: Mapping[str, Sequence[Mount]], paths: Paths) -> dict[str, 
             for (outer, writer), source in writers.items()
             if writer != service and real != outer and is_in(real, outer)
         )
-        why = next(around, "") if is_in(real, project) else f"{real} lies outside the project. Move it there"
+        why = next(around, "") if is_in(real, project) else f"{real} is outside the project. Move it there"
         found[mount.source] = found.get(mount.source) or why
     return found

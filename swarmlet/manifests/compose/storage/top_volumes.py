@@ -29,7 +29,8 @@ def begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
         parts = parts_of(volume)
         if is_external(volume):
             yield volume.fault(
-                "begins empty:  deploy --adopt  takes its data along, and  stratoswarm cp  brings some later"
+                "starts empty. To keep its data from Docker Compose, use  deploy --adopt  or copy files in"
+                " later with  stratoswarm cp"
             )
         elif share := bound_path(volume) or _share_of(volume):
             yield volume.fault(
@@ -63,8 +64,8 @@ def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault
     ]
     if meant:
         yield meant[0].fault(
-            f"does not share {few([*map(text_of, meant)], _NAMED)} with other applications: each has volumes "
-            "of its own. To share files, bring the services into one file with  include"
+            f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps: each has volumes of its"
+            " own. To share files, bring the services into one file with  include"
         )
 
 

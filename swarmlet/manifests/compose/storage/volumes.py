@@ -46,8 +46,8 @@ _ARE_MISSING: Final = (
     "and others are empty: {paths} are not here, or have no files",
 )
 _ARE_UNLENT: Final = (
-    "begins as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
-    "and others begin as empty volumes that no other app sees. To use the folders instead, {share}",
+    "starts as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
+    "and others start as empty volumes that no other app sees. To use the folders instead, {share}",
 )
 _SHARE: Final = "run  {command}  on its node, and then deploy with  --use-shared"
 _SHARE_WHOLE: Final = (
@@ -57,7 +57,7 @@ _ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm de
 _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
 _IS_UNMOUNTED: Final = "loses its owners and modes, and root can write to it: {why}"
-_IS_COPIED: Final = "nocopy  is not kept: a new volume begins with what the image has in that folder"
+_IS_COPIED: Final = "nocopy  is ignored: a new volume begins with what the image has in that folder"
 _IS_PLAIN: Final = (
     "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
     " keep it in a volume"
@@ -277,13 +277,14 @@ class _Placing:
         if host_paths.is_of_system(mount.source):
             self._without_system(mount)
         elif self._is_missed(mount):
-            notice = f"there is no {mount.source} here, and  create_host_path  is false: bring it first"
+            notice = f"there is no {mount.source} here, and  create_host_path  is false: create it first"
             self._refuse(mount, notice)
         elif self._paths.kind(mount.source) is PathKind.FILE:
             return self._file(mount)
         elif mount.source in self._written and self._paths.was_file(self._app, self._names[mount.source]):
             self._refuse(
-                mount, f"{mount.source} was a file at the last deployment, and is none now: bring it back"
+                mount,
+                f"{mount.source} was a file at the last deployment, and is no longer one: restore the file",
             )
         else:
             return self._beside(mount) if mount.is_beside else self._elsewhere(mount)
@@ -345,7 +346,7 @@ class _Placing:
         if kind is PathKind.FOLDER and not is_written:
             return "file"
         if kind is PathKind.MISSING and _FILE_NAME.search(path):
-            self._refuse(mount, f"there is no file {path} beside this file: bring it first")
+            self._refuse(mount, f"there is no file {path} beside this file: create it first")
             return ""
         if not is_written:
             self._missing.append(_Told(mount.where, path))
@@ -361,7 +362,9 @@ class _Placing:
         elif self._paths.keeps_volume(self._app, path, self._names[mount.source]):
             return "volume"
         elif _FILE_NAME.search(path):
-            self._refuse(mount, f"there is no file {path} on this machine: put it there, and it comes along")
+            self._refuse(
+                mount, f"there is no file {path} on this machine: put it there, and it will be uploaded"
+            )
         elif self._paths.was_shared(self._app, path, mount.target):
             self._refuse(mount, f"the app has used the folder {path}, which no node shares now. {share}")
         elif self._has_data(mount):
@@ -370,7 +373,7 @@ class _Placing:
             self._refuse(mount, f"no node shares {path}. {share}")
         elif why := self._why_expected(mount, path):
             volume = f"{to_node_name(posixpath.basename(path)) or 'files'}:{mount.target}"
-            self._refuse(mount, f"{why}. {share}; or write  {volume}  to begin with an empty volume")
+            self._refuse(mount, f"{why}. {share}; or write  {volume}  to start with an empty volume")
         else:
             self._unlent.append(_Told(mount.where, path))
             return "volume"

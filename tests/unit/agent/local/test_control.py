@@ -108,7 +108,7 @@ def test_a_caller_that_is_not_done_yet_is_waited_for_with_patience(tmp_path, mon
         await asyncio.sleep(0)
         reader, writer = await asyncio.open_unix_connection(f"{tmp_path}/agent.sock")
         writer.write(b'{"do":"status"}\n')
-        assert b"joined" in await asyncio.wait_for(reader.read(), 10), "all of the answer is there already"
+        assert b"joined" in await asyncio.wait_for(reader.read(), 10), "all of the answer already exists"
         await server.settle(0.05)
         waited_for = len(server._calls)
         writer.close()

@@ -63,7 +63,7 @@ def test_a_person_at_a_terminal_is_asked(monkeypatch: pytest.MonkeyPatch) -> Non
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("canary",), "is no argument"),
+        (("canary",), "as an argument"),
         (("--file", "/no/such"), "no such file"),
         (("--file", "/dev/null"), "is empty"),
         (("--file", "/dev/zero"), f"more than the {MOST_SECRET} bytes"),

@@ -104,7 +104,7 @@ services:
     assert "there is no .env beside the file, which would set TAG, WORD:  cp .env.example .env" in warnings[0]
     write(folder, compose__override__yaml="services: {db: {env_file: .env}, web: {env_file: [.env]}}")
     text = refused()
-    assert "found 1 wrong" in text
+    assert "found 1 to fix" in text
     assert "cp .env.example .env" in text
     (folder / ".env.example").rename(folder / ".env")
     asked()
@@ -115,7 +115,7 @@ services:
 def test_a_variable_that_an_image_or_a_volume_needs_is_asked_for(folder: Path, keys: str) -> None:
     write(folder, compose__yaml=f"services: {{web: {{{keys}}}}}")
     assert "there is no .env beside the file, which would set NAME" in refused()
-    assert "found 1 wrong" in refused()
+    assert "found 1 to fix" in refused()
     write(folder, __env="OTHER=1\n")
     assert "needs NAME, which is not set" in refused()
 
@@ -221,8 +221,8 @@ def test_a_file_of_ours_stands_alone(folder: Path) -> None:
         folder, own__yaml="workloads: {web: {image: web}}", own__override__yaml="x", compose__yaml=WEB % "a"
     )
     assert asked("own.yaml")["web"].image == "web"
-    assert "own.yaml is no Compose file" in refused("own.yaml", "compose.yaml")
-    assert "own.yaml is no Compose file" in refused("compose.yaml", "own.yaml")
+    assert "own.yaml is not a Compose file" in refused("own.yaml", "compose.yaml")
+    assert "own.yaml is not a Compose file" in refused("compose.yaml", "own.yaml")
 
 
 def test_a_file_for_swarm_is_deployed_as_it_is(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -273,7 +273,9 @@ def test_a_password_that_loses_its_end_to_a_variable_is_told(
     write(folder, __env="P=hunter2$ecret\nQ='a$b'\n")
     assert asked()["web"].env == {"P": "hunter2", "Q": "a$b"}
     warnings = capsys.readouterr().err
-    assert ".env has nothing for $ecret, which is not set:  single quotation marks keep a $" in warnings
+    assert (
+        ".env uses an empty value for $ecret, which is not set:  single quotation marks keep a $" in warnings
+    )
 
 
 def test_what_the_author_says_of_a_needed_variable_is_shown_with_and_without_an_env_file(
@@ -323,6 +325,6 @@ def test_what_the_first_release_left_out_stops_no_deployment(
     assert web.together
     assert tuple(web.together.after) == web.together.restart_with  # those of links
     assert (web.container and web.container.sysctls) == {}
-    assert "is not kept: " in capsys.readouterr().err
+    assert "is ignored: " in capsys.readouterr().err
     write(folder, compose__override__yaml="services: {web: {privileged: true}}")
     assert "--without privileged" in refused("compose.yaml")

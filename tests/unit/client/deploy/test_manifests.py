@@ -80,7 +80,7 @@ def test_other_files_are_read_as_before() -> None:
     assert names({"shop/compose.yaml": "services: {b: {image: b}}", "shop/pod.yaml": WEB}, "shop") == [
         "shop/b"
     ]
-    assert "--namespace is for manifests" in refused({}, "a.yaml", "-n", "shop")
+    assert "--namespace is for Kubernetes manifests" in refused({}, "a.yaml", "-n", "shop")
 
 
 @pytest.mark.parametrize(
@@ -103,13 +103,13 @@ def test_other_files_are_read_as_before() -> None:
             "b.yaml:1 Pod/web: it is there twice, first in a.yaml:1",
         ),
         ({"a.yaml": WEB + "#" * 3_000_000}, "a.yaml:1: a file may have 1 MiB: split it"),
-        ({"a.yaml": WEB, "b.yaml": "services: {}"}, "b.yaml:1: this is no object of Kubernetes"),
+        ({"a.yaml": WEB, "b.yaml": "services: {}"}, "b.yaml:1: this is not a Kubernetes object"),
         ({"a.yaml": WEB + "    envFrom: [configMapRef: {name: c}]"}, "ConfigMap c is not in these files"),
     ],
 )
 def test_bad_input_gets_one_sentence(files: dict[str, str | bytes], sentence: str) -> None:
     answer = refused(files)
-    assert "found 1 wrong" in answer
+    assert "found 1 to fix" in answer
     assert sentence in answer
 
 

@@ -50,7 +50,7 @@ def test_pip_is_asked_for_wheels_of_the_other_machine_only() -> None:
             "nope was not found, and an index did not answer",
         ),
         ("ERROR: Invalid requirement: 'a b'\n[notice] x", "Invalid requirement: 'a b'"),
-        ("", "pip failed and said nothing"),
+        ("", "pip failed without an error message"),
     ],
 )
 def test_why_pip_failed_is_told_in_a_few_words(said: str, told: str) -> None:

@@ -73,8 +73,8 @@ def test_a_build_is_known_by_its_program_whatever_its_name(tmp_path):
 @pytest.mark.parametrize(
     ("content", "why"),
     [
-        (b"<html>", "no .tar.gz archive"),
-        (archive()[:-30], "cut off"),
+        (b"<html>", "not a .tar.gz archive"),
+        (archive()[:-30], "truncated"),
         (archive("Python-3.12/setup.py"), "no program python/bin/python3.N"),
         (archive(program=b"\x7fELF /lib/ld-musl-aarch64.so.1"), "not for Linux with glibc"),
     ],
@@ -94,7 +94,7 @@ def test_a_build_is_downloaded_once_and_only_with_its_digest(monkeypatch):
     assert "stratoswarm python add FILE" in refusal.value.next
     published.parent.mkdir(parents=True)
     published.write_bytes(archive())
-    with pytest.raises(SwarmletError, match="another SHA-256"):
+    with pytest.raises(SwarmletError, match="the wrong SHA-256"):
         python_builds.get("3.12", "aarch64", print)
     assert python_builds.stored().items == ()
     digest = hashlib.sha256(published.read_bytes()).hexdigest()

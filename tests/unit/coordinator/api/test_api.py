@@ -688,7 +688,7 @@ async def test_a_name_in_use_is_refused_and_free_again_once_it_ended(tmp_path) -
         ({"command": ["x" * 60_000]}, "at most 57344 characters"),
         (
             {"kind": "container", "image": "a", "command": [], "user": "root", "isolation": "strict"},
-            "with isolation: strict no container begins as root",
+            "with isolation: strict no container starts as root",
         ),
         (
             {"kind": "container", "image": "a", "command": [], "resources": {"memory_mb": 6}},
@@ -851,7 +851,7 @@ async def test_output_that_is_gone_is_an_error_and_no_empty_text(tmp_path, code)
         await client.parts.observe(client.name, AssignmentState.SUCCEEDED)
         status, body = await client.ask("GET", "/v1/workloads/work/logs")
         assert (status, body["error"]["code"]) == (404, "SWL-513")
-        assert "the output of work is gone: the agent on pi kept it in memory" in body["error"]["what"]
+        assert "the logs of work are gone: the agent on pi kept them in memory" in body["error"]["what"]
 
 
 async def test_what_could_not_be_started_has_an_empty_output(tmp_path) -> None:

@@ -337,7 +337,7 @@ async def test_a_version_that_came_back_is_still_rolled_back_when_it_keeps_exiti
             await observe(client, second, State.PREPARING, restarts=restarts, **EXITED)
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         problem, *_ = (one for one in await listed(client) if one["kind"] == "update-failed")
-        assert "version 2 came back and failed too: soon after its update" in problem["detail"]
+        assert "version 2 failed too after the rollback: soon after its update" in problem["detail"]
         history = await client.parts.store.read(revisions.of_workload, workload_id)
         assert [bool(one.failure) for one in history] == [False, *[True] * (1 + bad_updates)]
 

@@ -61,7 +61,7 @@ async def test_an_outage_is_one_problem_with_its_label_and_its_work(tmp_path) ->
         await turn(client, uids[:5], NodeState.DOWN)
         await turn(client, uids[5:6], NodeState.DOWN, 2 * OUTAGE_MS)
         outage, later = await listed(client)
-        assert outage["summary"] == "5 devices are down, all with city bremen or cologne"
+        assert outage["summary"] == "5 nodes are down, all with city bremen or cologne"
         assert [(one["name"], one["running"]) for one in outage["workloads"]] == [("pos", 0)]
         assert (later["summary"], later["rank"] > outage["rank"]) == ("till-5 is down", True)
         for path in ("/v1/workloads?view=brief", "/v1/workloads"):

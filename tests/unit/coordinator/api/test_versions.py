@@ -52,7 +52,7 @@ async def test_an_earlier_version_comes_back_whole_with_todays_replicas(tmp_path
             (4, ["env WORD"], True), (3, [], False), (2, ["env WORD"], False), (1, None, False),
         ]  # fmt: skip
         assert "secret" not in str(listed) + str(await said(client))
-        assert (await said(client))[0] == "took web back to version 1."
+        assert (await said(client))[0] == "rolled web back to version 1."
         cluster = client.parts.cluster
         assert cluster.whole_spec(workload_id).env == {"WORD": "first-secret"}
         assert cluster.workloads[workload_id].wanted == 3
@@ -112,7 +112,7 @@ async def test_what_people_do_to_work_and_devices_has_words(tmp_path) -> None:
             ("POST", "workloads/web/update", {"action": "revert"}, "took web back."),
             ("POST", "workloads/web/stop", {}, "stopped web."),
             ("PATCH", "nodes/pi/labels", {"labels": {"a": "b", "c": None}}, "labelled pi a=b, c-."),
-            ("POST", "nodes/pi/availability", {"availability": "cordoned"}, "kept new work off pi."),
+            ("POST", "nodes/pi/availability", {"availability": "cordoned"}, "kept new workloads off pi."),
             ("PUT", "secrets/key", {"value": "eA=="}, "set the secret key."),
         )
         for method, path, body, words in steps:

@@ -28,22 +28,28 @@ PI = node("pi", labels={"zone": "garden", "arch": "mine"}, profile=profile(arch=
         ("arch==arm64", None),
         ("arch == ARM64", None),
         ("arch!=x86_64", None),
-        ("arch==amd64", "arch==amd64: its arch is aarch64"),
+        ("arch==amd64", "the constraint arch==amd64 is not met (the node's arch is aarch64)"),
         ("class==edge", None),
-        ("class!=edge", "class!=edge: its class is Edge"),
+        ("class!=edge", "the constraint class!=edge is not met (the node's class is Edge)"),
         ("name==pi", None),
         ("id==uid-pi", None),
         ("device==raspberry_pi_4", None),
         ("device==Raspberry_Pi*", None),
-        ("device==raspberry_pi_5*", "device==raspberry_pi_5*: its device is raspberry_pi_4"),
-        ("device!=raspberry*", "device!=raspberry*: its device is raspberry_pi_4"),
+        (
+            "device==raspberry_pi_5*",
+            "the constraint device==raspberry_pi_5* is not met (the node's device is raspberry_pi_4)",
+        ),
+        (
+            "device!=raspberry*",
+            "the constraint device!=raspberry* is not met (the node's device is raspberry_pi_4)",
+        ),
         ("zone==garden", None),
         ("label.zone==garden", None),
         ("label.arch==mine", None),
-        ("zone!=garden", "zone!=garden: its zone is garden"),
-        ("rack==1", "rack==1: it has no rack"),
+        ("zone!=garden", "the constraint zone!=garden is not met (the node's zone is garden)"),
+        ("rack==1", "the constraint rack==1 is not met (the node has no rack)"),
         ("rack!=1", None),
-        ("zone==", "zone==: its zone is garden"),
+        ("zone==", "the constraint zone== is not met (the node's zone is garden)"),
     ],
 )
 def test_a_constraint_is_met_or_says_why_not(text, reason) -> None:
@@ -51,7 +57,10 @@ def test_a_constraint_is_met_or_says_why_not(text, reason) -> None:
 
 
 def test_a_label_without_a_value_is_told_as_such() -> None:
-    assert explain(parse_constraint("rack==1"), node(labels={"rack": ""})) == "rack==1: its rack is empty"
+    assert (
+        explain(parse_constraint("rack==1"), node(labels={"rack": ""}))
+        == "the constraint rack==1 is not met (the node's rack is empty)"
+    )
 
 
 @pytest.mark.parametrize(
@@ -92,7 +101,7 @@ def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availabilit
         (
             ("device",),
             (),
-            "its owner does not lend i2c: SWARM_DEVICES on the node lists what workloads may use",
+            "its owner does not share i2c: SWARM_DEVICES on the node lists what workloads may use",
         ),
         ((), (Lent("i2c"),), "its token did not allow device"),
         (
@@ -233,15 +242,15 @@ def test_python_goes_where_its_packages_run() -> None:
     refused = told(Interpreter("cp313", "musllinux_1_2_armv7l"))
     assert refused is not None
     assert refused.filter == "packages"
-    assert "Python 3.13 on armv7l with musl, for which no packages were brought" in refused.reason
+    assert "Python 3.13 on armv7l with musl, for which no packages were uploaded" in refused.reason
 
 
 @pytest.mark.parametrize(
     ("glibc", "features", "reason"),
     [
         ("manylinux_2_41_x86_64", ("python-builds",), ""),
-        ("manylinux_2_31_x86_64", ("python-builds",), "for which no packages were brought"),
-        ("manylinux_2_41_aarch64", ("python-builds",), "for which no packages were brought"),
+        ("manylinux_2_31_x86_64", ("python-builds",), "for which no packages were uploaded"),
+        ("manylinux_2_41_aarch64", ("python-builds",), "for which no packages were uploaded"),
         (msgspec.UNSET, ("python-builds",), "its agent sees no glibc"),
         (msgspec.UNSET, (), "way to choose the version of Python"),
     ],
@@ -274,7 +283,9 @@ def test_files_that_are_more_than_a_node_lends_go_elsewhere() -> None:
     demand = demand_of(spec(files=(File("data", "1", 120_000_000),)))
     row = node(limits={"storage_gb": 0.1})
     refused = refuse(demand, row, facts_of(row, features=("files",)), Usage())
-    assert refused == NodeRefusal("storage", "the files for it take 120.0 MB, and it lends 100 MB of disk")
+    assert refused == NodeRefusal(
+        "storage", "the workload's files need 120.0 MB, and the node allows 100 MB of disk"
+    )
     assert refuse(demand, node(), facts_of(node(), features=("files",)), Usage()) is None
 
 
@@ -289,7 +300,7 @@ T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="its driver does not
         ((T4, T4, DARK), True, 0, 3, "3 GPUs asked, 2 of 2 free"),
         ((T4,), False, 0, 1, "its token did not allow gpu"),
         ((), True, 0, 1, "it has no GPU"),
-        ((DARK,), True, 0, 1, "work cannot use its GPU: its driver does not run"),
+        ((DARK,), True, 0, 1, "workloads cannot use its GPU: its driver does not run"),
         ((), False, 0, 0, None),
     ],
 )
@@ -324,12 +335,18 @@ def test_work_that_needs_no_gpu_would_rather_go_where_none_is() -> None:
     ("text", "reason"),
     [
         ("gpu_model==nvidia*", None),
-        ("gpu_model==NVIDIA A100", "gpu_model==NVIDIA A100: its gpu_model is NVIDIA T4"),
+        (
+            "gpu_model==NVIDIA A100",
+            "the constraint gpu_model==NVIDIA A100 is not met (the node's gpu_model is NVIDIA T4)",
+        ),
     ],
 )
 def test_a_model_of_gpu_can_be_asked_for(text, reason) -> None:
     assert explain(parse_constraint(text), node(profile=profile(gpus=(T4, T4)))) == reason
-    assert explain(parse_constraint(text), node()) == f"{text}: it has no gpu_model"
+    assert (
+        explain(parse_constraint(text), node())
+        == f"the constraint {text} is not met (the node has no gpu_model)"
+    )
 
 
 @pytest.mark.parametrize(

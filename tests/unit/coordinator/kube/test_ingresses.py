@@ -136,7 +136,7 @@ async def test_a_domain_of_another_application_is_refused(tmp_path) -> None:
         )
         await kube.create(workload(), SERVICE)
         answer = await kube.send("POST", "Ingress", INGRESS)
-        assert (answer.status, "belongs to the application a" in answer.body["message"]) == (422, True)
+        assert (answer.status, "belongs to the app a" in answer.body["message"]) == (422, True)
 
 
 @pytest.mark.parametrize(

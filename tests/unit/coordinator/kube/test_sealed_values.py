@@ -222,7 +222,7 @@ async def test_an_image_that_was_pushed_anew_is_another_program(tmp_path) -> Non
         )
         patch = of_container("db", env=_env(COLOUR="red"))
         answer = await (await kube.user("otto", Granted.OPERATOR)).send("PATCH", "Deployment/db", patch)
-        assert (answer.status, "pushed anew" in answer.body["message"]) == (403, True)
+        assert (answer.status, "pushed again" in answer.body["message"]) == (403, True)
         await kube.ok("PATCH", "Deployment/db", patch)
         assert kube.spec("db").pushed.digest == digest
 

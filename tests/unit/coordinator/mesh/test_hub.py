@@ -138,7 +138,7 @@ async def test_a_damaged_root_key_costs_the_mesh_and_is_said(tmp_path):
 
 async def test_an_address_of_another_machine_leaves_the_coordinator_without_udp(tmp_path):
     async for hub in lead(tmp_path, endpoint="192.0.2.77:7946"):
-        assert "no address of this machine" in str(hub.notes()[0])
+        assert "not an address of this machine" in str(hub.notes()[0])
         hub.broadcast("hello", "k")
 
 

@@ -44,7 +44,11 @@ async def test_ntfy_gets_messages_in_their_order() -> None:
         outcome = await deliver(f"ntfy://{server.address}/home", [MESSAGE, messages.trial("ana")])
     assert (outcome.service, outcome.sent, outcome.failure) == ("ntfy", 2, "")
     first, second = (json.loads(one.text) for one in server.received)
-    assert (first["topic"], first["title"], second["title"]) == ("home", "shop is down", "This is a trial")
+    assert (first["topic"], first["title"], second["title"]) == (
+        "home",
+        "shop is down",
+        "This is a test message",
+    )
 
 
 async def test_a_mail_has_what_a_program_wrote_as_text() -> None:

@@ -83,13 +83,13 @@ async def test_97_devices_that_go_down_one_by_one_are_one_message_and_one_when_t
             await turn(client, some, NodeState.DOWN)
             assert await home.titles(15) == []
         await turn(client, uids[90:97], NodeState.DOWN)
-        assert await home.titles(20) == ["97 devices are down"]
+        assert await home.titles(20) == ["97 nodes are down"]
         assert "Devices: till-0, till-1" in home.sent[0].body
         await turn(client, uids[97:98], NodeState.DOWN)
         await turn(client, uids[:50], NodeState.READY)
         assert await home.titles(90) == []
         await turn(client, uids[50:98], NodeState.READY)
-        assert await home.titles(90) == ["Resolved: 97 devices are down"]
+        assert await home.titles(90) == ["Resolved: 97 nodes are down"]
 
 
 async def test_a_second_device_is_told_and_a_short_absence_is_not(opened) -> None:

@@ -130,10 +130,13 @@ def test_like_refusals_are_told_together() -> None:
     told.add(
         NodeRefusal("state", "it is down: no heartbeat"), [NodeRef(name, "") for name in ("w", "x", "z")]
     )
-    told.add(NodeRefusal("constraints", "zone==a: it has no zone"), [NodeRef("a", ""), NodeRef("y", "")])
+    told.add(
+        NodeRefusal("constraints", "the constraint zone==a is not met (the node has no zone)"),
+        [NodeRef("a", ""), NodeRef("y", "")],
+    )
     assert told.summary() == (
         "n0, n1 and 3 others: 2 cores asked, 1 of 1 free; w, x, z: it is down: no heartbeat; "
-        "a, y: zone==a: it has no zone"
+        "a, y: the constraint zone==a is not met (the node has no zone)"
     )
     assert [name for name, _ in told.first(3)] == ["a", "n0", "n1"]
 

@@ -99,7 +99,7 @@ def test_volumes_stay_off_a_machine_that_may_be_taken_away() -> None:
     row = workload(volumes=DATA)
     assert placed(cluster([machine("a", spot=True), machine("b")], [row])) == ["b"]
     made = cluster([machine("a", spot=True)], [row])
-    assert "it may be taken away" in decide(made).pending["w"]
+    assert "may reclaim it" in decide(made).pending["w"]
     prospect = prospect_of(made, row)
     assert prospect.waits_for is WaitsFor.CHANGE
     assert "nodes label a cloud.interruptible=false" in prospect.remedy
@@ -129,7 +129,7 @@ def test_a_replica_returns_to_its_volumes_on_such_a_machine_but_never_leaves_the
     assert placed(cluster([machine("a", spot=True), machine("b")], [row], [stopped])) == ["a"]
     made = cluster([machine("a", spot=True, notice="it goes"), machine("b")], [row], [stopped])
     assert placed(made) == []
-    assert "its provider takes it away" in decide(made).pending["w"]
+    assert "its cloud provider is reclaiming it" in decide(made).pending["w"]
 
 
 def test_a_notice_stops_a_task_that_a_drain_would_let_finish() -> None:
@@ -198,7 +198,10 @@ def test_a_service_outlasts_a_notice_until_another_node_fits(given) -> None:
     made = noticed_service(**given)
     count = made.workloads["w"].wanted
     assert (settle(made), len(made.assignments)) == (["a"] * count, count)
-    assert "it runs on a until another node fits: a: its provider takes" in made.workloads["w"].pending_reason
+    assert (
+        "it runs on a until another node fits: a: its cloud provider is reclaiming"
+        in made.workloads["w"].pending_reason
+    )
     made.put_features("uid-c", made.features["uid-a"])
     made.put_node(machine("c", "c"))
     assert (settle(made, 3_600_000), made.workloads["w"].pending_reason) == (["c"] * count, "")
@@ -264,7 +267,7 @@ def test_the_reason_begins_with_the_node_that_a_workload_names(name: str, reason
     rows = [workload(f"w{number}", constraints=(f"name=={name}",)) for number in range(6)]
     (only,) = set(decide(cluster(nodes, rows)).pending.values())
     assert only.startswith(reason)
-    assert "takes it away" not in only
+    assert "is reclaiming it" not in only
 
 
 @pytest.mark.parametrize(

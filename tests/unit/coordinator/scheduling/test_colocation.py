@@ -114,7 +114,7 @@ def test_a_new_service_joins_the_others_or_says_why_not() -> None:
     decide(made)
     assert places(made) == {"web": "uid-b", "db": "uid-b"}
     made.put_workload(service("more", **asking(7500)))
-    assert decide(made).pending["more"].startswith("its application shop runs together, on b: 7500 MB asked")
+    assert decide(made).pending["more"].startswith("its app shop runs together, on b: 7500 MB asked")
 
 
 def test_an_application_that_grows_beyond_its_node_is_refused() -> None:
@@ -135,7 +135,7 @@ def test_an_application_waits_for_the_node_with_its_data() -> None:
     made = cluster([away, host("b")], [service("web"), service("db", volumes=DATA)])
     decided = decide(made)
     assert not decided.place
-    assert "the data of its application shop is on a: it is down" in decided.pending["web"]
+    assert "the data of its app shop is on a: it is down" in decided.pending["web"]
 
 
 @pytest.mark.parametrize(

@@ -20,8 +20,8 @@ from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 LENT = {"cpu_cores": 2.0}
 T4S = profile(gpus=(Gpu("T4"),) * 2)
 START_ENGINE = (
-    "start Docker or Podman on n (Podman: systemctl enable --now podman.socket); if one runs,"
-    "  swarmlet status  there says what keeps the agent from it"
+    "start Docker or Podman on n (Podman: systemctl enable --now podman.socket); if one runs,  swarmlet"
+    " status  there shows why the agent cannot use it"
 )
 IMAGE = {"kind": Kind.CONTAINER, "image": "web", "command": ()}
 
@@ -86,19 +86,19 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
         (
             [node(capabilities=("device",), profile=replace(profile(), devices=(Lent("i2c"),)))],
             {"devices": ("gpio", "i2c", "wind")},
-            "add gpio,wind=/dev/PATH to SWARM_DEVICES on n, and start its agent again",
+            "add gpio,wind=/dev/PATH to SWARM_DEVICES on n, and restart its agent",
         ),
         (
             [node(capabilities=("device",), profile=replace(profile(), devices=(Lent("i2c", "gone"),)))],
             {"devices": ("i2c",)},
-            "run  swarmlet doctor  on n, which says what helps",
+            "run  swarmlet doctor  on n, which suggests a fix",
         ),
         (
             [node()],
             {"devices": ("i2c",)},
             (
-                "stratoswarm nodes grant n --allow device; add i2c to SWARM_DEVICES on n, and"
-                " start its agent again"
+                "stratoswarm nodes grant n --allow device; add i2c to SWARM_DEVICES on n, and restart its"
+                " agent"
             ),
         ),
         ([node()], {"constraints": ("zone==garden",)}, "stratoswarm nodes label n zone=garden"),
@@ -136,7 +136,7 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
         (
             ("docker",),
             (),
-            "n: containers may not begin as root there: stratoswarm nodes grant n --allow root",
+            "n: containers may not start as root there: stratoswarm nodes grant n --allow root",
             "stratoswarm nodes grant n --allow root",
         ),
         (
@@ -182,7 +182,7 @@ def test_replicas_that_keep_their_own_port_from_each_other_are_told_how_each_has
 @pytest.mark.parametrize(
     ("features", "remedy"),
     [
-        (names(opens=False), "add the port to SWARM_HOST_PORTS on n, and start its agent again"),
+        (names(opens=False), "add the port to SWARM_HOST_PORTS on n, and restart its agent"),
         ((), "update swarmlet on n"),
     ],
 )

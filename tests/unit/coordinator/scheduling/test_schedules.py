@@ -189,7 +189,7 @@ def test_a_schedule_runs_to_its_end_and_is_tried_again_as_asked() -> None:
     ],
 )
 def test_an_unknown_time_zone_is_refused_with_the_one_that_may_be_meant(name: str, meant: str) -> None:
-    with pytest.raises(SwarmletError, match="no time zone") as refused:
+    with pytest.raises(SwarmletError, match="not a time zone") as refused:
         time_zones.refuse_unknown([backup(schedule=Schedule("@daily", name)).spec])
     assert str(refused.value.fields["hint"]).startswith(f"--timezone {meant}")
     time_zones.refuse_unknown([backup().spec, backup(schedule=Schedule("@daily")).spec])

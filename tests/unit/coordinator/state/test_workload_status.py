@@ -88,7 +88,7 @@ def test_what_runs_on_nodes_that_are_not_heard_of_says_so() -> None:
     rows = {at: assignment(replica=at, node_uid=uid) for at, uid in enumerate(nodes)}
     found = workload_status(workload(replicas=2), rows, nodes)
     assert (found.state, found.running) == (WorkloadState.RUNNING, 2)
-    assert found.reason == f"2 replicas are on nodes that are away: a is not answering, {why}"
+    assert found.reason == f"2 replicas are on nodes that are offline: a is not answering, {why}"
     nodes["uid-b"] = node("b", state=NodeState.DOWN, state_reason="no heartbeat for 15 s")
     assert "b is down, no heartbeat" in workload_status(workload(replicas=2), rows, nodes).reason
 

@@ -70,7 +70,7 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
         moved.set()
         (note,) = await until(lambda: transfers.look() or transfers.notes())
         assert "failed, and is tried again" in note.summary
-        assert "no node lends a folder named shelf" in note.detail
+        assert "no node shares a folder named shelf" in note.detail
         transfers.look()
         assert len(transfers.jobs.views()) == 2
         monkeypatch.setattr(schedule, "_RETRY_S", 0.0)

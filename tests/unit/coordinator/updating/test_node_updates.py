@@ -114,11 +114,14 @@ async def test_the_command_updates_who_can_and_says_why_the_others_cannot(tmp_pa
 
         assert code == 0, said
         assert "good: updated in wave 1" in said
-        assert "wary cannot be updated: swarmlet does not take version 9.0.0: unknown key; trust it" in said
+        assert "wary cannot be updated: swarmlet refused version 9.0.0: unknown key; trust it" in said
         assert "old cannot be updated: its agent is too old" in said
         assert "pip cannot be updated: pip installed it; use pip" in said
         assert "pi cannot be updated: the cluster has no swarmlet-armv7" in said
-        assert "is done (1 updated, 1 away, 4 cannot); nodes that are away take it when they return" in said
+        assert (
+            "is done (1 updated, 1 away, 4 cannot); nodes that are offline are updated when they return"
+            in said
+        )
         assert (await running.admin.get("/v1/nodes/good"))["behind"] is None
         (digest,) = needed_content(running.directory / "cluster.db")
         assert (running.directory / "content" / digest).read_bytes() == b"the new agent"
@@ -161,7 +164,7 @@ async def test_a_canary_that_goes_back_halts_the_update_also_over_a_restart_unti
         attempt = await canary.switch()
         await canary.greet(OLD, UpdateStatus("x86_64", failed=FailedUpdate(NEW, attempt, "it crashed")))
         code, _, said = await following
-        assert (code, "is halted by canary: it went back to 0.2.0: it crashed" in said) == (1, True), said
+        assert (code, "is halted by canary: it rolled back to 0.2.0: it crashed" in said) == (1, True), said
         await other.greet()  # its request was left unanswered
 
         assert (await command(running, "nodes", "update", "--retry", "--detach"))[0] == 0

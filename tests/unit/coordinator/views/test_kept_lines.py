@@ -14,8 +14,8 @@ def test_nodes_that_are_away_are_named_where_a_replica_has_not_ended() -> None:
     nodes = [node(name, state=NodeState.DOWN) for name in "abcde"] + [node("here")]
     rows = [assignment(replica=at, node_uid=one.node_uid) for at, one in enumerate(nodes)]
     made.load(nodes, [workload(replicas=6)], rows)
-    assert not_here_yet(made, "w", None).startswith("a, b, c and 2 more are away: ")
-    assert not_here_yet(made, "w", 1).startswith("b is away: ")
+    assert not_here_yet(made, "w", None).startswith("a, b, c and 2 more are offline: ")
+    assert not_here_yet(made, "w", 1).startswith("b is offline: ")
     assert not_here_yet(made, "w", 5) == ""
     made.put_assignment(assignment(replica=1, node_uid="uid-b", state=AssignmentState.SUCCEEDED))
     assert not_here_yet(made, "w", 1) == ""

@@ -18,7 +18,7 @@ from tests.fakes.network import ANA, IN_LAB, LAB, Named, http, pod, service
 
 #: She can run nothing, so names cross the border of her part.
 VIEWER = replace(ANA, role=Granted.VIEWER, exec=False)
-BORDER = "a limited person may enter one of the two, and does not see the other"
+BORDER = "a restricted user has access to one of the two workloads, but not to the other"
 
 
 def view(named: Named, key: str = "shop-web", scope: str = "") -> NetworkView:
@@ -55,7 +55,7 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
         (
             {},
             lambda named: named.cluster.put_features("b", ()),
-            "the agents of its nodes are too old for names",
+            "the agents of its nodes are too old for service names",
         ),
         ({}, lambda _: None, "it does not listen on $SWARM_PORT"),
         ({"kind": Kind.CONTAINER}, lambda _: None, "it listens on no TCP port, or on 127.0.0.1 alone"),
@@ -75,7 +75,7 @@ def test_a_workload_whose_node_gives_it_no_names_is_not_said_to_reach_others(cau
     named.run(service("shop/web"), "a")
     named.run(service("shop/db"), "b", ports=(5432,))
     named.state.put_report("a", NetworkReport("shop-web", names=cause))
-    assert "it does not reach db: service names do not work on a" in about_network(view(named))
+    assert "it cannot reach db: service names do not work on a" in about_network(view(named))
 
 
 @pytest.mark.parametrize(
@@ -102,7 +102,7 @@ def test_a_service_shows_its_own_ports_or_where_its_pods_listen_instead(target, 
     [
         ((8080, 8443), "it reaches api at ports 80, 443", False),
         ((8080,), "it reaches api at port 80 alone: it listens at port 8080, not at 8443", True),
-        ((), "it does not reach api: it listens on no TCP port, or on 127.0.0.1 alone", False),
+        ((), "it cannot reach api: it listens on no TCP port, or on 127.0.0.1 alone", False),
     ],
 )
 def test_the_caller_and_the_pod_hear_of_one_wrong_port_among_several(listening, sentence, is_problem) -> None:

@@ -125,7 +125,7 @@ def test_only_domains_of_labels_are_implied() -> None:
 @pytest.mark.parametrize(
     ("service", "said"),
     [
-        ({"x-domain": "a_b"}, "is no domain"),
+        ({"x-domain": "a_b"}, "is not a domain"),
         ({"x-domain": {"name": "a.de", "implied": True}}, "no such field"),
         ({"x-domain": "a.de", "x-domains": "b.de"}, "are the same"),
         ({"x-domain": "a.de", "expose": [80], "ports": ["22:22"]}, "has several (22, 80)"),
@@ -188,10 +188,10 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
         ),
         (traefik("routers.r.tls=true"), "it has no rule"),
         (router("Host(`a.${OTHER:-}`)"), "ends with a dot"),
-        (router("Host(`a.de`, `10.0.0.1`)"), "is no domain"),
+        (router("Host(`a.de`, `10.0.0.1`)"), "is not a domain"),
         (router("Host(`*.a.de`)"), "wildcards only by DNS"),
-        (router(f"{HOST} && Path(`/a b`)"), "no plain path"),
-        (router(HOST, f"{PORT}=http"), "'http' is no port"),
+        (router(f"{HOST} && Path(`/a b`)"), "not a plain path"),
+        (router(HOST, f"{PORT}=http"), "'http' is not a port"),
         (router(HOST, "services.s.loadbalancer.server.scheme=ftp"), "the scheme 'ftp'"),
         (router(HOST, "services.s.loadbalancer.server.url=http://b"), "more than a port"),
         (router(HOST, f"{PORT}=1", f"{PORT.replace('.s.', '.t.')}=2"), "several Traefik services"),

@@ -23,7 +23,7 @@ from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.compose.test_assembly import Texts
 
 FILES = {".env": "LEVEL=info # or debug\nNAME='$x'\nBOTH=${LEVEL}-${TAG}\n"}
-ZONE = "does not bring the device's time zone: write  TZ: Europe/Berlin  in  environment"
+ZONE = "does not set the node's time zone: write  TZ: Europe/Berlin  in  environment"
 AROUND = {"TAG": "9", "HOME": "/root"}
 
 
@@ -214,7 +214,7 @@ services:
 """
     workloads, lost, wrong = read_all(text)
     assert lost == [
-        "5 services.my_web.ports is not kept: with the host's network it has all ports of its device",
+        "5 services.my_web.ports is ignored: with the host's network it has all ports of its node",
         f"6 services.my_web.volumes[1] {ZONE}",
         "10 services.my_web.environment.A has nothing for NOPE, which is not set",
     ]
@@ -233,7 +233,7 @@ def test_what_is_lost_of_many_services_is_told_once() -> None:
     root, _ = read(f"services:\n{services}  t: {{image: web, build: .}}\n".encode())
     lost = convert(root, AROUND, load, "shop").lost
     assert [f"{notice.line} {notice.path} {notice.text}" for notice in grouped(lost)] == [
-        "2 uts of 14 services is not kept: each container has the engine's default",
+        "2 uts of 14 services is ignored: each container has the engine's default",
     ]
     option = "security_opt: [a=b, c=d]"
     for text, place in (
@@ -454,8 +454,8 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
     workloads, lost, wrong = read_all(f"services: {{web: {{image: web, {chosen}}}}}")
     assert (workloads["web"].resources.gpus, wrong) == (2, [])
     assert [line.rpartition(".")[2] for line in lost] == [
-        "device_ids is not kept: each node chooses free ones",
-        "options is not kept",
+        "device_ids is ignored: each node chooses free GPUs",
+        "options is ignored",
     ]
     for every in (
         "gpus: all",
@@ -495,7 +495,7 @@ services:
         "10 services.web.deploy.replica Compose has no such key; did you mean replicas?",
         "10 services.web.deploy.resources.limits.cpu Compose has no such key; did you mean cpus?",
     ]
-    assert lost == ["8 services.web.teleport is not kept"]
+    assert lost == ["8 services.web.teleport is ignored"]
 
 
 @pytest.mark.parametrize(
@@ -541,7 +541,7 @@ def test_what_compose_does_anyway_is_done_without_a_word() -> None:
 
 def test_a_port_at_something_that_is_no_address_is_refused() -> None:
     _, _, faults = read_all('services: {web: {image: web, ports: ["home:8099:80"]}}')
-    assert [fault for fault in faults if "'home' is no IP address" in fault]
+    assert [fault for fault in faults if "'home' is not an IP address" in fault]
 
 
 def test_a_service_may_be_root_and_ask_for_the_capabilities_that_root_has_here() -> None:
@@ -777,7 +777,7 @@ def test_directories_in_memory_get_the_size_that_the_file_names() -> None:
 
 def test_notices_about_keys_in_a_list_name_those_keys() -> None:
     paths = ["services.a.secrets[0].uid", "services.a.secrets[1].uid", "services.a.secrets[0].mode"]
-    notices = grouped(Fault(number, path, "is not kept") for number, path in enumerate(paths))
+    notices = grouped(Fault(number, path, "is ignored") for number, path in enumerate(paths))
     assert [notice.path for notice in notices] == ["services.a.secrets.uid (2 entries)", paths[2]]
 
 

@@ -92,7 +92,7 @@ def test_a_folder_that_is_not_there_yet_is_a_volume_named_after_it() -> None:
     ]
     assert not refused
     (told,) = lost
-    assert told.startswith("services.web.volumes[2] and others begin as empty volumes that no other app sees")
+    assert told.startswith("services.web.volumes[2] and others start as empty volumes that no other app sees")
     assert "swarmlet share /home/ana/x /srv/x  on its node" in told
 
 
@@ -136,9 +136,9 @@ def test_a_folder_that_cannot_be_brought_is_refused_with_the_reason() -> None:
 
 def test_a_file_that_is_missing_is_named_before_anything_starts() -> None:
     _, _, (told,) = one("./nginx.conf:/etc/nginx/nginx.conf")
-    assert "there is no file ./nginx.conf beside this file: bring it first" in told
+    assert "there is no file ./nginx.conf beside this file: create it first" in told
     _, _, (told,) = one("/opt/app/cert.p12:/cert.p12:ro")
-    assert "there is no file /opt/app/cert.p12 on this machine: put it there, and it comes along" in told
+    assert "there is no file /opt/app/cert.p12 on this machine: put it there, and it will be uploaded" in told
 
 
 def test_folders_to_read_that_are_missing_are_empty_with_one_warning() -> None:
@@ -281,7 +281,7 @@ def test_a_fixed_name_that_another_application_may_mean_is_said_not_to_be_shared
             read_all(f"services:\n  w: {{image: w, volumes: [v:/v]}}\nvolumes:\n  v: {volume}\n")[1]
         )
 
-    assert "volumes.v.name does not share media with other applications" in said("{name: media}")
+    assert "volumes.v.name does not share media with other apps" in said("{name: media}")
     assert said("{name: shop_old}")
     assert said("{name: workshop}")
     assert not said("{name: shop_data}")
@@ -298,4 +298,4 @@ def test_a_folder_that_has_to_be_there_is_refused_when_it_is_not() -> None:
 
 def test_nocopy_is_said_not_to_be_kept() -> None:
     for entry in ("v:/v:ro,nocopy", "{type: volume, source: v, target: /v, volume: {nocopy: true}}"):
-        assert "nocopy  is not kept" in one(entry)[1][0]
+        assert "nocopy  is ignored" in one(entry)[1][0]

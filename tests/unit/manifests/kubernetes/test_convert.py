@@ -374,7 +374,7 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
             workload(spec="replicas: 2", **WITH_CLAIM),
             f"{POD}.volumes[0].persistentVolumeClaim: a volume stays",
         ),
-        (workload("Web"), "metadata.name: 'Web' is no name"),
+        (workload("Web"), "metadata.name: 'Web' is not"),
         (made("Secret", "s", "data: {a: 'not base64!'}"), "data.a: it is not base64"),
         (made("HTTPRoute", "web"), "kind: the Gateway API is not read: write an Ingress"),
         (

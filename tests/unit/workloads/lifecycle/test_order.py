@@ -39,7 +39,7 @@ def waits_for(replica: Replica, replicas: list[Replica]) -> str | None:
         ("healthy", made("db", state=STATES.RUNNING, checked=True), "waits until db is healthy"),
         ("healthy", made("db", state=STATES.RUNNING, checked=True, healthy_ms=5), None),
         ("healthy", made("db", state=STATES.RUNNING), None),
-        ("succeeded", made("db", state=STATES.RUNNING), "waits until db has ended well"),
+        ("succeeded", made("db", state=STATES.RUNNING), "waits until db has completed successfully"),
         ("succeeded", made("db", state=STATES.SUCCEEDED), None),
         ("succeeded", made("db", state=STATES.FAILED, reason="exit 3"), "waits for db, which failed: exit 3"),
         ("started", made("db", "blog", STATES.RUNNING), "waits for db, which is not here yet"),

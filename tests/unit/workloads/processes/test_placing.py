@@ -140,7 +140,7 @@ def test_a_directory_that_could_not_be_filled_is_gone_and_tried_anew(tmp_path: P
     (tmp_path / "data").write_bytes(b"no archive")
     file = File(".", "0" * 64, 1, unpack=True)
     for _ in range(2):
-        with pytest.raises(SwarmletError, match="no tar archive"):
+        with pytest.raises(SwarmletError, match="not a tar archive"):
             work.make("w.0.1", {file: tmp_path / "data"})
         assert not any((tmp_path / "work").iterdir())
     (tmp_path / "data").write_bytes(archive(a_file("a")))

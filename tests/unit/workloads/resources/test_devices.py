@@ -42,7 +42,7 @@ def test_a_replica_finds_its_devices_by_variables_and_is_given_their_groups() ->
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("wind-speed", "there is no /dev/ttyUSB0"), ("gpio", "its owner does not lend it")]
+    ("name", "why"), [("wind-speed", "there is no /dev/ttyUSB0"), ("gpio", "its owner does not share it")]
 )
 def test_a_start_without_its_device_fails_by_name_and_is_tried_again(name: str, why: str) -> None:
     with pytest.raises(SwarmletError, match=f"{name} of the node pi cannot be used: {why}") as refused:
@@ -65,7 +65,7 @@ def test_a_container_finds_a_device_at_the_path_that_it_asked_for(monkeypatch: p
     assert granted("stick:/dev/ttyACM0", image="radio").devices == (zero,)
     assert granted("/dev/zero", image="radio").devices == (Device("/dev/zero"),)
     assert granted("/dev/full").env == {"SWARM_DEVICE_ODDS": "/dev/full"}
-    with pytest.raises(SwarmletError, match="its owner does not lend it"):
+    with pytest.raises(SwarmletError, match="its owner does not share it"):
         granted("/dev/null", image="radio")
 
 

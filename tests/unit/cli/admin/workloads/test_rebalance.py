@@ -87,4 +87,4 @@ def test_nothing_to_move_is_said(capsys: pytest.CaptureFixture[str]) -> None:
     cluster.moved = True
     args, _ = parse(build(), ("rebalance", "task"))
     assert args.run(args, cluster, Renderer(color=False)) == 0
-    assert capsys.readouterr() == ("", "nothing to move: no other node suits this work better\n")
+    assert capsys.readouterr() == ("", "nothing to move: no other node suits these workloads better\n")

@@ -155,7 +155,7 @@ def test_a_wait_that_is_over_says_that_the_workload_goes_on(capsys: pytest.Captu
         call(item, "run", "--wait", "--timeout", "1s", "--", "x")
     failure = caught.value
     assert (failure.code, failure.exit_code) == ("SWL-511", Exit.TIMED_OUT)
-    assert failure.unchanged == "lamp goes on"
+    assert failure.unchanged == "lamp was not stopped"
     assert "stratoswarm inspect lamp" in failure.next
     assert "stratoswarm stop lamp" in failure.next
 
@@ -191,7 +191,7 @@ def test_waiting_goes_on_while_a_node_may_take_it(
     args, args.rest = parse(build(), ("run", "--wait", "--", "x"))
     assert args.run(args, Changing(waits, waits, RUNNING, over), Renderer(color=False)) == 0
     said = capsys.readouterr().err
-    assert said.count("starts by itself then: pi: 1 cores asked") == 1
+    assert said.count("starts automatically: pi: 1 cores asked") == 1
     assert said.endswith("lamp succeeded\n")
 
 
@@ -273,7 +273,7 @@ def test_logs_of_what_wrote_nothing_say_how_it_is(capsys: pytest.CaptureFixture[
         (
             WorkloadState.STOPPING,
             "node pi is away",
-            "lamp is stopping: node pi is away, and may go on running there",
+            "lamp is stopping: node pi is away, and may keep running there",
         ),
         (WorkloadState.STOPPED, "", "lamp is stopped\n"),
     ],

@@ -35,9 +35,7 @@ async def test_her_labels_are_left_out_with_the_same_words_whether_or_not_their_
             text = await deploy(
                 room, room.token, "own", HERS | {"domains": [{"name": host, "implied": True}]}
             )
-            assert (
-                f'"warnings":["{host} is left out: only who may use the whole cluster gives domains"]' in text
-            )
+            assert f'"warnings":["{host} is left out: restricted users cannot assign domains"]' in text
             assert not hers(room).spec.domains
 
 

@@ -338,7 +338,7 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
             status, words = await _deploy(
                 one, one.token, "own", {field: [file if field == "files" else volume]}
             )
-            assert status == 200 or "nobody brought" in words, words
+            assert status == 200 or "nobody uploaded" in words, words
             return said["whole"], status == 200
 
         theirs, hers = b"password=1234", b"level=1"

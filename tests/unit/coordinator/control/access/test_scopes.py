@@ -352,7 +352,7 @@ async def test_a_deployment_ends_nothing_of_others_and_takes_no_name_of_theirs(t
 async def test_a_refusal_names_what_was_tried_and_no_step_that_the_user_cannot_take(tmp_path) -> None:
     async with lab(tmp_path) as one:
         assert "as  build:  in a Compose file does" in (await one.say("GET", "/v1/images"))[1]
-        assert "listing volumes is for people" in (await one.say("GET", "/v1/volumes"))[1]
+        assert "listing volumes needs access to the whole cluster" in (await one.say("GET", "/v1/volumes"))[1]
         unlabelled = WORK | {"constraints": ["label.disk==ssd"]}
         tried = (await one.say("POST", "/v1/workloads/dry-run", unlabelled))[1]
         assert "ask an administrator for this:  stratoswarm nodes label lab-pi disk=ssd" in tried

@@ -242,7 +242,7 @@ async def test_a_file_that_nobody_brought_is_refused_by_its_path_and_taken_once_
         for path, asked in (("/v1/deployments", body), ("/v1/workloads", {**WEB, "files": [file]})):
             status, answer = await client.ask("POST", path, asked)
             assert (status, answer["error"]["code"]) == (400, "SWL-608")
-            assert "web: nobody brought app/sensor.py" in answer["error"]["what"]
+            assert "web: nobody uploaded app/sensor.py" in answer["error"]["what"]
         await deploy(client, {**WEB, "files": [file]}, dry_run=True)  # it comes only if that is well
         await client.ask("PUT", f"/v1/content/{digest}?size={len(content)}", raw=content)
         assert (await deploy(client, {**WEB, "files": [file]}))["web"]["change"] == "create"
@@ -282,7 +282,10 @@ async def test_a_workload_on_every_node_names_the_nodes_that_do_not_fit_and_why(
         nowhere = {**everywhere, "name": "camera", "constraints": ["room==hall"]}
         await deploy(client, {**everywhere, "constraints": ["name!=nas"]}, nowhere)
         await placed(client, "web", 2)
-        assert "These do not fit: nas: name!=nas" in (await shown(client, "web"))["placement_note"]
+        assert (
+            "These do not fit: nas: the constraint name!=nas"
+            in (await shown(client, "web"))["placement_note"]
+        )
         camera = await shown(client, "camera")
         assert camera["reason"].startswith("box, nas, pi: room==hall")
         assert "room=hall" in camera["remedy"]

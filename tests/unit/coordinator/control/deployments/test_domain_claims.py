@@ -25,7 +25,7 @@ from tests.unit.coordinator.domains.samples import SHOP, with_proxy
 @pytest.mark.parametrize(
     ("path", "fields", "why"),
     [
-        ("blog/web", {"domains": (Domain(SHOP, "/blog"),)}, "belongs to the application shop"),
+        ("blog/web", {"domains": (Domain(SHOP, "/blog"),)}, "belongs to the app shop"),
         ("shop/api", {"domains": (Domain(SHOP, "/ADMIN/"),)}, "too, with other settings"),
         ("shop/api", {"domains": (Domain(SHOP, certificate="new"),)}, "has the certificate tls"),
         ("blog/proxy", {"proxy": Proxy()}, "one proxy"),
@@ -74,7 +74,7 @@ async def test_a_workload_gives_its_path_up_when_it_is_pruned(tmp_path, is_stopp
         if is_stopped_first:
             await client.ask("POST", "/v1/workloads/admin/stop", {})
             (warning,) = (await deployed(client, at("web")))["warnings"]
-            assert warning.startswith(f"{SHOP}/admin gives the error 503, since admin has it and is stopped;")
+            assert warning.startswith(f"{SHOP}/admin returns error 503, since admin has it and is stopped;")
             await deployed(client, at("web"), prune=True, dry_run=True)
             assert (await reasons(client))["/admin"].startswith(
                 "visitors get the error 503: admin is stopped;"
@@ -113,7 +113,7 @@ async def test_a_failed_service_does_not_come_back_to_a_domain_that_another_has_
         assert await deploy(client, "blog", SHOP) == 200
         for action, body in (("restart", {}), ("scale", {"replicas": 2})):
             _, answer = await client.ask("POST", f"/v1/workloads/{shop}/{action}", body)
-            assert "belongs to another application now" in str(answer)
+            assert "belongs to another app now" in str(answer)
 
 
 async def test_an_update_keeps_the_domain_to_which_it_may_go_back(tmp_path) -> None:
@@ -135,7 +135,7 @@ async def test_a_revert_does_not_take_a_domain_back_from_another_application(tmp
         await client.parts.apply(SteerWorkload, steer=settled)
         assert await deploy(client, "blog", SHOP) == 200
         _, answer = await client.ask("POST", f"/v1/workloads/{shop}/update", {"action": "revert"})
-        assert "belongs to another application now" in str(answer)
+        assert "belongs to another app now" in str(answer)
 
 
 async def test_neither_scaling_nor_a_restored_copy_makes_a_second_proxy(tmp_path) -> None:

@@ -64,6 +64,6 @@ async def test_a_folder_without_a_listing_restarts_nothing_until_it_changes(tmp_
         assert "gets no later changes" in await deploy(b"one")
         await placed(client, "web", 1)
         client.parts.cluster.put_features(uid, features.names())
-        assert (await deploy(b"one")).startswith("unchanged web goes on")
+        assert (await deploy(b"one")).startswith("unchanged web continues")
         assert [await deploy(b"second"), await deploy(b"second")] == ["update", "unchanged"]
         assert (await shown(client, "web"))["spec"]["volumes"][0]["earlier"]["size"] == len(b"one")
