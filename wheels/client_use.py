@@ -37,8 +37,8 @@ def use(folder: Path) -> None:
         for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
             importlib.import_module(module.name)
     for words in (["up"], ["down"], ["cluster", "init"], ["cluster", "backup"]):
-        run(*words, code=2, says="can be no node or coordinator yet")
-    run("join", code=2, says="can be no node or coordinator yet", main=node.main)
+        run(*words, code=2, says="cannot be a node or a coordinator yet")
+    run("join", code=2, says="cannot be a node or a coordinator yet", main=node.main)
     run("ps", code=1, says="stratoswarm login INVITATION, or set STRATOSWARM_ACCESS")
     run("pss", code=2, says="ps")
     run("context", "ls", says="GOOD FOR")

@@ -184,11 +184,11 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", name="pi", exact=True)).to_be_visible()
     page.keyboard.press("Tab")  # begins where the page does, behind the menu
-    expect(page.get_by_role("button", name="Cordon")).to_be_focused()
+    expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_focused()
     page.keyboard.press("Enter")
-    expect(page.get_by_role("button", name="Uncordon")).to_be_visible()
+    expect(page.get_by_role("button", name="Uncordon", exact=True)).to_be_visible()
     page.keyboard.press("Enter")
-    expect(page.get_by_role("button", name="Cordon")).to_be_visible()
+    expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_visible()
 
 
 # ---- what people come for
@@ -374,7 +374,7 @@ def test_whom_a_proxy_has_signed_in_needs_no_token(world: World, browser: Browse
         page = tab.open("nodes/pi")
         button(page, "Cordon")
         button(page, "Uncordon")
-        expect(page.get_by_role("button", name="Cordon")).to_be_visible()
+        expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_visible()
         assert world.view("audit")["items"][0]["actor"] == "user:ana"
     with Site(browser, f"https://{API}/", {"X-Forwarded-User": "dora"}).tab() as tab:
         expect(tab.page.get_by_role("alert")).to_contain_text("you have signed in as dora")
@@ -392,7 +392,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
         expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Apps"])
         page = tab.open("nodes/pi")
         expect(page.get_by_text("room=lab")).to_be_visible()
-        expect(page.get_by_role("button", name="Cordon")).to_have_count(0)
+        expect(page.get_by_role("button", name="Cordon", exact=True)).to_have_count(0)
         tab.open("workloads/talker")
         expect(page.get_by_text("there is no workload talker")).to_be_visible()
         tab.open("people")
@@ -1043,7 +1043,7 @@ http {{ access_log off; {folders} server {{
             page.get_by_role("link", name=re.compile("pi")).first.click()
             button(page, "Cordon")
             button(page, "Uncordon")
-            expect(page.get_by_role("button", name="Cordon")).to_be_visible()
+            expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_visible()
             if folder == "bare":
                 tab.errors.clear()
     with Site(browser, f"http://127.0.0.1:{plain}/swarm/").tab() as tab:

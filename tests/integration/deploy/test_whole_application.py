@@ -36,7 +36,7 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
 
     assert re.search("stratoswarm trigger .*report", home.stratoswarm("deploy", str(file)).stderr)
     assert re.search("stratoswarm trigger .*report", home.stratoswarm("restart", "report").stderr)
-    assert "other has not ended" in home.stratoswarm("trigger", "other").stderr
+    assert "other is still running" in home.stratoswarm("trigger", "other").stderr
     assert home.stratoswarm_ok("trigger", "report") == "report runs again\n"
     eventually(lambda: home.workload("report")["state"] == "succeeded", "the batch ending again")
     assert home.workload("report")["workload_id"] != first

@@ -56,6 +56,6 @@ function Refused({ list }) {
   const reasons = new Map();
   for (const one of list) reasons.set(one.reason, [...(reasons.get(one.reason) || []), one.node]);
   return html`<ul class="plain refused">${[...reasons].sort(([, a], [, b]) => b.length - a.length).map(([reason, nodes]) => html`
-    <li key=${reason}><strong>${reason}</strong> <span class="quiet">on ${nodes.slice(0, NAMED).join(", ")}
+    <li key=${reason}><strong>${reason}</strong> <span class="quiet">Applies to: ${nodes.slice(0, NAMED).join(", ")}
       ${nodes.length > NAMED && ` and ${nodes.length - NAMED} more`}</span></li>`)}</ul>`;
 }

@@ -287,5 +287,5 @@ async def test_a_workload_on_every_node_names_the_nodes_that_do_not_fit_and_why(
             in (await shown(client, "web"))["placement_note"]
         )
         camera = await shown(client, "camera")
-        assert camera["reason"].startswith("box, nas, pi: room==hall")
+        assert camera["reason"].startswith("box, nas, pi: the constraint room==hall")
         assert "room=hall" in camera["remedy"]
