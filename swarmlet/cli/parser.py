@@ -44,6 +44,9 @@ class Parser(argparse.ArgumentParser):
     #: Says whether a word is only the first part of a secret, which a mail has broken into lines.
     is_partial: Callable[[str], bool] | None = None
 
+    #: Headings for the help, each with the names of its commands.
+    sections: Mapping[str, str] = MappingProxyType({})
+
     #: Adds the options when they are needed.
     later: Callable[[], None] | None = None
 
@@ -82,7 +85,22 @@ class Parser(argparse.ArgumentParser):
     def format_help(self) -> str:
         """Return the help, with all options."""
         self.fill()
-        return super().format_help()
+        if not self.sections:
+            return super().format_help()
+        formatter, commands = self._get_formatter(), _subparsers(self)
+        formatter.add_usage(self.usage, self._actions, ())
+        formatter.add_text(self.description)
+        listed = {
+            heading: [argparse.Action([], name, help=commands[name].description) for name in names.split()]
+            for heading, names in self.sections.items()
+        }
+        listed["Options"] = [action for action in self._actions if action.option_strings]
+        for heading, actions in listed.items():
+            formatter.start_section(heading)
+            formatter.add_arguments(actions)
+            formatter.end_section()
+        formatter.add_text(f"Run '{self.prog} COMMAND --help' for more information on a command.")
+        return formatter.format_help()
 
     def error(self, message: str) -> NoReturn:
         """Raise the usage error for ``message``, with the command that shows the help."""
@@ -147,8 +165,10 @@ def _check_dashes(commands: Sequence[argparse.ArgumentParser], words: Sequence[s
             name = word.partition("=")[0].lstrip(f"{DASHES}-")
             for option in _options(commands) if name else ("--",):
                 if option.lstrip("-") == name:
-                    detail = f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is no hyphen"
-                    raise usage_error(detail, f"type it anew:  {option}")
+                    detail = (
+                        f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is not a hyphen"
+                    )
+                    raise usage_error(detail, f"type it again:  {option}")
 
 
 def _columns() -> int:
@@ -311,7 +331,7 @@ def _check_early_option(parser: argparse.ArgumentParser, word: str) -> None:
         return
     if _nearest(word.split("=", 1)[0], known):
         raise _unknown(parser.prog, word, known)
-    detail = f"{word} stands before the command; options come after it"
+    detail = f"{word} is before the command; options come after it"
     raise usage_error(detail, f"{parser.prog} COMMAND {word} ...;  {parser.prog} --help")
 
 
@@ -338,7 +358,7 @@ def _of_script(called: str, words: Sequence[str], known: Sequence[str]) -> Excep
     """Return the error for words that most likely belong to a script after a missing ``--``."""
     near = _nearest(words[0].split("=", 1)[0], known) if words[0].startswith("--") else None
     suggestion = f";  or did you mean  {near} ?" if near else ""
-    detail = f"the options of a script stand after  --, and {words[0]} is none of stratoswarm run"
+    detail = f"the options of a script go after  --, and {words[0]} is not an option of stratoswarm run"
     return usage_error(detail, f"{called} -- {shlex.join(words)}{suggestion}")
 
 
@@ -393,7 +413,7 @@ def add_completion(commands: argparse._SubParsersAction[Parser], program: Parser
 def add_app(parser: Parser, does: str) -> None:
     """Add ``--app``; ``does`` begins its help."""
     parser.add_argument(
-        "--app", action="append", default=[], metavar="APP", help=f"{does} an application (repeat for more)"
+        "--app", action="append", default=[], metavar="APP", help=f"{does} an app (repeat for more)"
     )
 
 

@@ -29,7 +29,7 @@ def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[Workl
         if not own:
             others = sorted({item.spec.app for item in items if item.spec.app})
             running = f"there are {few(others, 5)}" if others else "none is running"
-            raise usage_error(f"no application {app[:63]!r} is running: {running}", "stratoswarm ps")
+            raise usage_error(f"no app {app[:63]!r} is running: {running}", "stratoswarm ps")
         found |= own
     return list(found.values())
 
@@ -53,6 +53,18 @@ def in_start_order(apps: Sequence[str], api: Api) -> list[WorkloadView]:
     except CycleError:
         return running
     return sorted(running, key=lambda item: places["", item.spec.name])
+
+
+def last_updated(services: Iterable[WorkloadView], api: Api) -> list[str]:
+    """Return the names of the services that the newest update changed.
+
+    Those that are rolled back already are left out, unless all of them are.
+    """
+    updates = {item.name: item.update for item in services if item.update}
+    newest = {ref: api.workloads.versions(ref).items[0] for ref in updates}
+    last_ms = max((version.at_ms or 0 for version in newest.values()), default=0)
+    changed = [ref for ref, version in newest.items() if (version.at_ms or 0) == last_ms]
+    return [ref for ref in changed if newest[ref].is_current or updates[ref].opens_ms] or changed
 
 
 def remove_objects(apps: Iterable[str], api: Api) -> None:

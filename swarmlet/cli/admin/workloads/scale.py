@@ -1,4 +1,4 @@
-"""``stratoswarm scale``, ``restart``, ``update``, ``trigger`` and ``migrate``: changes of workloads."""
+"""``stratoswarm scale``, ``restart``, ``update``, ``rollback``, ``trigger`` and ``migrate``."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from swarmlet.client.progress import in_window, stayed, why_taken_back, why_wait
 from swarmlet.client.rollout import until_settled
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.membership import NodeState
+from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -32,7 +33,9 @@ def _add_waiting(parser: Parser) -> None:
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the change"
     )
-    parser.add_argument("--timeout", metavar="TIME", help="stop waiting after this time; the change goes on")
+    parser.add_argument(
+        "--timeout", metavar="TIME", help="stop waiting after this time; the change continues"
+    )
 
 
 def _follow(item: WorkloadView, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
@@ -93,11 +96,11 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Replace every replica by a new one, as an update does: a few at a time."""
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
-        raise usage_error("nothing says what to restart", hint)
+        raise usage_error("no workload or app was given to restart", hint)
     members = applications.in_start_order(args.app, api)
     services = {item.name: item for item in members if not ends_by_itself(item.spec)}
     if not args.workload and not services:
-        raise usage_error("all workloads of that application run to their end", "stratoswarm trigger NAME")
+        raise usage_error("that app has only tasks, and no services to restart", "stratoswarm trigger NAME")
 
     def renew(name: str) -> None:
         before = services.get(name)
@@ -116,7 +119,9 @@ def add_steer(parser: Parser, action: str) -> None:
     if action != UpdateAction.PAUSE:
         _add_waiting(parser)
     if action == UpdateAction.REVERT:
-        parser.add_argument("--to", type=whole, metavar="N", help="a version of  update history")
+        parser.add_argument(
+            "--to", type=whole, metavar="N", help="the version to roll back to; see  update history"
+        )
     parser.set_defaults(run=partial(steer, UpdateAction(action)))
 
 
@@ -131,6 +136,49 @@ def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Rend
         render.out(_status(item))
         return Exit.DONE
     return _follow(item, args, api, render)
+
+
+def add_rollback(parser: Parser) -> None:
+    """Add the options of ``rollback``."""
+    add_common(parser)
+    parser.epilog = (
+        "For an app, only the services that its last update changed are rolled back. Data in volumes is not"
+        " rolled back. A second rollback undoes the first."
+    )
+    parser.add_argument("workload", metavar="NAME", help="an app, or one service as SERVICE or APP/SERVICE")
+    parser.add_argument(
+        "--to", type=whole, metavar="N", help="roll a service back to this version; see  update history"
+    )
+    _add_waiting(parser)
+    parser.set_defaults(run=rollback)
+
+
+def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Roll back a service, or the services that the last update of an app changed."""
+    name = args.workload
+    apps = set() if "/" in name else {name, to_node_name(name)} - {""}
+    items = api.workloads.list().items
+    services = [item for item in items if item.spec.app in apps and not ends_by_itself(item.spec)]
+    if len(services) < 2:
+        args.workload = services[0].workload_id if services else name
+        return steer(UpdateAction.REVERT, args, api, render)
+    if args.to is not None:
+        detail = f"--to needs one service, because each service of {name} has its own version numbers"
+        raise usage_error(detail, f"stratoswarm rollback {name}/SERVICE --to {args.to}")
+    updated = applications.last_updated(services, api)
+    if not updated:
+        raise usage_error(f"{name} has no earlier version to roll back to", "stratoswarm deploy FILE")
+    started: dict[str, WorkloadView] = {}
+
+    def revert(ref: str) -> None:
+        started[ref] = api.workloads.steer_update(ref, SteerRequest(action=UpdateAction.REVERT))
+
+    def follow(ref: str) -> None:
+        _follow(started[ref], args, api, render)
+
+    # All start before the first wait, so that Ctrl-C does not leave the app half rolled back.
+    code = with_each(updated, revert, render)
+    return max(code, with_each([*started], follow, render))
 
 
 def add_status(parser: Parser) -> None:
@@ -167,7 +215,7 @@ def _status(item: WorkloadView) -> str:
         Phase.SETTLED: f"{item.name} runs version {update.version} {since}",
         Phase.CANARY: f"{item.name} tries version {update.version}: {progress}, {since}",
         Phase.ROLLING: f"{item.name} becomes version {update.version}: {progress}, {since}",
-        Phase.REVERTING: f"{item.name} goes back to version {update.version}: {progress}, {since}",
+        Phase.REVERTING: f"{item.name} is rolling back to version {update.version}: {progress}, {since}",
         Phase.PAUSED: f"the update of {item.name} is paused: {progress}, {since}",
     }[update.phase]
     waits = f"; {why_waiting(update)}" if update.why else ""
@@ -197,11 +245,11 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         elif ends_by_itself(item.spec):
             when = "runs again"
         elif replica is None:
-            when = "runs as soon as a node can take it"
+            when = "runs as soon as a node can run it"
         elif replica.node_state is not NodeState.READY:
             when = f"runs as soon as {replica.node} is back, which is {replica.node_state}"
         elif replica.state is AssignmentState.RUNNING:
-            when = f"runs again on {replica.node} when the run that goes on has ended"
+            when = f"runs again on {replica.node} when the current run has finished"
         else:
             when = f"runs now on {replica.node}"
         render.out(f"{item.name} {when}")
@@ -213,7 +261,7 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_migrate(parser: Parser) -> None:
     """Add the options of ``migrate``."""
     add_common(parser)
-    parser.add_argument("workload", help=f"{_WORKLOAD}; or an application that runs together")
+    parser.add_argument("workload", help=f"{_WORKLOAD}; or an app that runs together")
     parser.add_argument("--to", required=True, metavar="NODE", help="the node to move the replica to")
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="the replica to move (needed if there are several)"
@@ -221,7 +269,7 @@ def add_migrate(parser: Parser) -> None:
     parser.add_argument(
         "--leave-volumes",
         action="store_true",
-        help="leave the replica's volumes behind: it begins there with empty ones",
+        help="leave the replica's volumes behind: it starts on the new node with empty volumes",
     )
     _add_waiting(parser)
     parser.set_defaults(run=migrate)
