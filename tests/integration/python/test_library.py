@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import platform
 import re
 import subprocess
 import sys
@@ -277,3 +278,10 @@ def test_the_public_names_are_those_of_the_manual() -> None:
         "WorkError", "Workload", "WorkloadView",
     ]  # fmt: skip
     assert [name for name in client.__all__ if getattr(client, name).__name__ not in page] == []
+
+
+def test_the_guide_to_functions_prints_what_its_comments_say(swarm: Swarm, tmp_path: Path) -> None:
+    (script := tmp_path / "guide.py").write_text("\n".join(programs("docs/guides/functions.md")))
+    shown = re.findall(r"print\(.*  # (.*)", script.read_text())
+    lines = subprocess.check_output([sys.executable, script], text=True, timeout=100).splitlines()
+    assert lines == [str({"pi": platform.machine()}) if "armv7l" in line else line for line in shown]
