@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
+from swarmlet.manifests.compose.service_keys import Form, flags_for
 from swarmlet.manifests.document import FaultyError
 from swarmlet.manifests.pasted_script import HERE, HOME, PROMPT, commands_in
 from swarmlet.model.names import to_node_name
@@ -25,32 +26,26 @@ _SHORT: Final = {
     "v": "volume", "w": "workdir",
 }  # fmt: skip
 #: Options without a value, each with its key of Compose; one without a key changes nothing in a cluster.
-_FLAGS: Final = {
-    "detach": "", "quiet": "", "rm": "", "sig-proxy": "", "publish-all": "", "init": "init",
-    "interactive": "stdin_open", "no-healthcheck": "healthcheck.disable", "privileged": "privileged",
-    "oom-kill-disable": "oom_kill_disable", "read-only": "read_only", "tty": "tty",
-}  # fmt: skip
+_FLAGS: Final = flags_for(Form.SWITCH) | {
+    "detach": "",
+    "quiet": "",
+    "rm": "",
+    "sig-proxy": "",
+    "publish-all": "",
+    "no-healthcheck": "healthcheck.disable",
+}
 #: Options of which the last one counts, and those that make a list.
-_SINGLE: Final = {
-    "attach": "", "detach-keys": "", "cgroup-parent": "cgroup_parent", "cgroupns": "cgroup",
-    "cpu-period": "cpu_period", "cpu-quota": "cpu_quota", "cpu-shares": "cpu_shares", "cpus": "cpus",
-    "cpuset-cpus": "cpuset", "domainname": "domainname", "health-interval": "healthcheck.interval",
-    "health-retries": "healthcheck.retries", "health-start-interval": "healthcheck.start_interval",
-    "health-start-period": "healthcheck.start_period", "health-timeout": "healthcheck.timeout",
-    "hostname": "hostname", "ipc": "ipc", "log-driver": "logging.driver", "mac-address": "mac_address",
-    "memory": "mem_limit", "memory-reservation": "mem_reservation", "memory-swap": "memswap_limit",
-    "memory-swappiness": "mem_swappiness", "name": "container_name", "oom-score-adj": "oom_score_adj",
-    "pid": "pid", "pids-limit": "pids_limit", "platform": "platform", "pull": "pull_policy",
-    "restart": "restart", "runtime": "runtime", "shm-size": "shm_size", "stop-signal": "stop_signal",
-    "user": "user", "userns": "userns_mode", "uts": "uts", "workdir": "working_dir",
-}  # fmt: skip
-_LISTS: Final = {
-    "add-host": "extra_hosts", "cap-add": "cap_add", "cap-drop": "cap_drop", "device": "devices",
-    "device-cgroup-rule": "device_cgroup_rules", "dns": "dns", "dns-opt": "dns_opt", "dns-option": "dns_opt",
-    "dns-search": "dns_search", "env": "environment", "env-file": "env_file", "expose": "expose",
-    "group-add": "group_add", "label": "labels", "link": "external_links", "publish": "ports",
-    "security-opt": "security_opt", "sysctl": "sysctls", "tmpfs": "tmpfs", "volume": "volumes",
-}  # fmt: skip
+_SINGLE: Final = flags_for(Form.PLAIN, Form.AMOUNT) | {
+    "attach": "",
+    "detach-keys": "",
+    "health-interval": "healthcheck.interval",
+    "health-retries": "healthcheck.retries",
+    "health-start-interval": "healthcheck.start_interval",
+    "health-start-period": "healthcheck.start_period",
+    "health-timeout": "healthcheck.timeout",
+    "log-driver": "logging.driver",
+}
+_LISTS: Final = flags_for(Form.LIST, Form.STRINGS, Form.PAIRS)
 #: Options for the networks of the container, which ``_with_networks`` puts in their place.
 _OF_NETWORKS: Final = {
     "net": "network", "network": "network", "net-alias": "aliases", "network-alias": "aliases",

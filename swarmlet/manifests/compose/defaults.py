@@ -6,20 +6,16 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from swarmlet.manifests.compose.service_keys import Form, with_form
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import parts_of, text_of
 
 #: Keys whose empty value says something, and maps whose entries are keys too.
 _EMPTY_COUNTS: Final = frozenset({"build", "entrypoint", "test"})
 _NESTED: Final = frozenset({"deploy", "healthcheck", "limits", "reservations", "resources", "restart_policy"})
-_ZERO_IS_UNSET: Final = frozenset({
-    "cpu_count", "cpu_percent", "cpu_period", "cpu_quota", "cpu_rt_period", "cpu_rt_runtime", "cpu_shares",
-    "cpus", "interval", "max_attempts", "mem_limit", "mem_reservation", "mem_swappiness", "memory",
-    "memswap_limit", "oom_score_adj", "retries", "shm_size", "timeout",
-})  # fmt: skip
-_SWITCHES: Final = frozenset({
-    "disable", "init", "oom_kill_disable", "privileged", "read_only", "stdin_open", "tty", "use_api_socket",
-})  # fmt: skip
+#: Keys of a service, and keys inside these maps.
+_ZERO_IS_UNSET: Final = with_form(Form.AMOUNT) | {"interval", "max_attempts", "memory", "retries", "timeout"}
+_SWITCHES: Final = with_form(Form.SWITCH) | {"disable"}
 
 
 def without_defaults(keys: Mapping[str, Value]) -> dict[str, Value]:

@@ -14,22 +14,12 @@ from typing import Final
 
 from swarmlet.config.parse import near_miss
 from swarmlet.manifests.budget import MOST_FAULTS
+from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
 
 _TOP: Final = "configs include models name networks secrets services version volumes"
-_SERVICE: Final = """
-    annotations attach blkio_config build cap_add cap_drop cgroup cgroup_parent command configs
-    container_name cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus
-    cpuset credential_spec depends_on deploy develop device_cgroup_rules devices dns dns_opt dns_search
-    domainname driver_opts entrypoint env_file environment expose extends external_links extra_hosts gpus
-    group_add healthcheck hostname image init ipc isolation label_file labels links log_driver log_opt
-    logging mac_address mem_limit mem_reservation mem_swappiness memswap_limit models net network_mode
-    networks oom_kill_disable oom_score_adj pid pids_limit platform ports post_start pre_start pre_stop
-    privileged profiles provider pull_policy pull_refresh_after read_only restart runtime scale secrets
-    security_opt shm_size stdin_open stop_grace_period stop_signal storage_opt sysctls tmpfs tty ulimits
-    use_api_socket user userns_mode uts version volume_driver volumes volumes_from working_dir
-"""
+_SERVICE: Final = " ".join(name for name in KEYS if not name.startswith("x-"))
 #: The keys of the maps in a service, by where each is.
 _INSIDE: Final[Mapping[str, str]] = {
     "healthcheck": "disable interval retries start_interval start_period test timeout",
@@ -91,9 +81,7 @@ def _judged(value: Value | None, known: str) -> Iterator[tuple[str, str, Value]]
 
 
 #: The extensions of a service that mean something here.
-_EXTENSIONS: Final = (
-    "x-backup", "x-domain", "x-domains", "x-health", "x-proxy_protocol", "x-proxy-protocol", "x-secret_env",
-)  # fmt: skip
+_EXTENSIONS: Final = tuple(name for name in KEYS if name.startswith("x-"))
 
 
 def misspelt_extension(name: str) -> Iterator[str]:

@@ -9,13 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of
 
-_KEYS: Final = frozenset({
-    "depends_on", "extra_hosts", "hostname", "init", "pids_limit", "read_only", "shm_size", "stdin_open",
-    "sysctls", "tty", "ulimits", "working_dir",
-})  # fmt: skip
+_KEYS: Final = frozenset(name for name, key in KEYS.items() if key.lenient)
 #: The ends of the paths of such values inside other keys.
 _INNER: Final = (".restart_policy.delay", ".limits.pids", ".tmpfs.size")
 

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Hashable, Mapping
 from typing import Final
 
+from swarmlet.manifests.compose.service_keys import Form, with_form
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 
@@ -15,14 +16,10 @@ _RESET: Final = "!reset"
 #: Tags of a value that takes the place of the earlier one, and of one that removes it.
 TAGS: Final = frozenset({_OVERRIDE, _RESET})
 
-#: Keys of a service whose later value replaces the earlier one as a whole.
-_REPLACED: Final = frozenset({"command", "entrypoint"})
-#: Keys with names and values, as a map or as a list of ``NAME=VALUE``.
-_PAIRS: Final = frozenset({"additional_contexts", "annotations", "args", "environment", "labels", "sysctls"})
-#: Keys with names, as a map or as a list.
-_NAMES: Final = frozenset({"depends_on", "models", "networks"})
-#: Keys with one text or a list of texts.
-_TEXTS: Final = frozenset({"dns", "dns_opt", "dns_search", "env_file", "label_file", "profiles", "tmpfs"})
+_REPLACED: Final = with_form(Form.COMMAND)
+_PAIRS: Final = with_form(Form.PAIRS) | {"additional_contexts", "args"}  # these two are inside build
+_NAMES: Final = with_form(Form.NAMES)
+_TEXTS: Final = with_form(Form.STRINGS)
 
 _Merge = Callable[[str, Value, Value], Value]
 

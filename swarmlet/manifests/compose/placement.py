@@ -224,17 +224,7 @@ class Placement(Fields):
             else:
                 self._lose_deploy(name, entry)
 
-    #: The method for each of these keys of a service, and for each key below ``deploy``.
-    CONVERTERS: ClassVar[Mapping[str, Callable[[Placement, Value], None]]] = {
-        "cpus": _on_cpus,
-        "deploy": _on_deploy,
-        "gpus": _on_gpus,
-        "mem_limit": _on_mem_limit,
-        "pids_limit": _on_pids_limit,
-        "platform": _on_platform,
-        "restart": _on_restart,
-        "stop_grace_period": _on_stop_grace_period,
-    }
+    #: The method for each key below ``deploy``.
     _OF_DEPLOY: ClassVar[Mapping[str, Callable[[Placement, Value], None]]] = {
         "mode": _deploy_mode,
         "placement": _deploy_placement,

@@ -7,18 +7,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
+from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.compose.storage.host_paths import is_socket
 from swarmlet.manifests.compose.storage.mounts import mount_of
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
 
-#: Keys with which a service asks for more than work may have. Many programs run without them.
-_OPTIONAL: Final = frozenset({
-    "cap_add", "cgroup", "cgroup_parent", "credential_spec", "device_cgroup_rules", "devices", "gpus",
-    "group_add", "ipc", "network_mode", "pid", "privileged", "runtime", "security_opt", "sysctls",
-    "use_api_socket", "userns_mode", "uts", "volumes",
-})  # fmt: skip
+_OPTIONAL: Final = frozenset(name for name, key in KEYS.items() if key.optional)
 
 #: Programs that do nothing without the engine's socket, also if they have a port.
 _HELPER_IMAGES: Final = r"(watchtower|ouroboros|autoheal|socket-proxy)([:@]|\Z)"

@@ -9,9 +9,9 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
-from typing import ClassVar, Final
+from typing import Final
 
 from swarmlet.manifests import pasted_text
 from swarmlet.manifests.compose import commands
@@ -27,6 +27,7 @@ from swarmlet.manifests.compose.keys import misspelt_extension
 from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct, in_short
 from swarmlet.manifests.compose.secrets import secrets_of
+from swarmlet.manifests.compose.service_keys import KEYS, Key
 from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.short_forms import scratch_megabytes, scratch_of
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
@@ -59,15 +60,6 @@ _SPARE: Final = {
     "SYS_TIME": Difference.CLOCK,
 }
 _NO_SETTING: Final = "this setting of the kernel belongs to the node's owner: most programs run without it"
-#: Keys of a service that would make it more than work may be, or less than it needs.
-_REFUSED: Final[Mapping[str, str]] = {
-    "device_cgroup_rules": "it asks for whole classes of devices: most programs need only their  devices",
-    "privileged": "it asks for all rights on its node: most programs need only their  devices",
-}
-#: Keys that change nothing here, or are kept anyway.
-_SILENT: Final = frozenset({
-    "annotations", "attach", "cap_drop", "develop", "extends", "label_file", "labels", "profiles", "version",
-})  # fmt: skip
 _CONDITIONS: Final = {
     "": "started",
     "service_started": "started",
@@ -139,25 +131,29 @@ class Service(Placement):
         if "env_file" in keys_filled or "environment" in keys_filled:
             self._environment(keys_filled.pop("env_file", None), keys_filled.pop("environment", None))
         for name, value in keys_filled.items():
-            if name in _SILENT or (name.startswith("x-") and name not in _AS_IT_IS):
-                self._lost += map(value.fault, misspelt_extension(name))
-                continue
             if name == "build" and is_pulled:
                 self._fields["build"] = value
-            elif name in _REFUSED:
-                self._refuse(value, _REFUSED[name])
-            elif name in _AS_IT_IS:
-                self._fields[_AS_IT_IS[name]] = value
-            elif name in self._CONVERTERS:
-                self._CONVERTERS[name](self, value)
             else:
-                self._lose(value)
+                self._convert(KEYS.get(name) or Key(name, silent=name.startswith("x-")), value)
         self._settle_restart()
         self._settle_network(keys_filled)
         self._drop_capabilities(keys_filled)
         self._settle_privileges(keys_filled)
         self._lost += hints(keys_filled, items_of(self._fields.get("ports")))
         return self._fields
+
+    def _convert(self, key: Key, value: Value) -> None:
+        outer, _, field = key.to.rpartition(".")
+        if key.method:
+            getattr(self, key.method)(value)
+        elif outer:
+            self._part(outer, value, **{field: value})
+        elif field:
+            self._fields[field] = value
+        elif key.silent:
+            self._lost += map(value.fault, misspelt_extension(key.name))
+        else:
+            self._lose(value)
 
     def _with_host_access(self, keys: dict[str, Value]) -> dict[str, Value]:
         """Take what a privileged service asks of its host; return the other keys."""
@@ -285,7 +281,7 @@ class Service(Placement):
                 elif key == "environment":
                     step["env"] = part._replace(content=self._variables_of(part))
                 elif key == "privileged" and text_of(part) != "false":
-                    self._refuse(part, _REFUSED[key])
+                    self._on_privileged(part)
                 elif key not in {"per_replica", "privileged"}:
                     self._lose(part)
             steps.append(entry._replace(content=step))
@@ -502,21 +498,9 @@ class Service(Placement):
     def _on_entrypoint(self, value: Value) -> None:
         self._part("container", value, entrypoint=value, no_entrypoint=None if value.content else "true")
 
-    def _on_init(self, value: Value) -> None:
-        self._part("container", value, init=value)
-
-    def _on_stdin_open(self, value: Value) -> None:
-        self._part("container", value, stdin=value)
-
     def _on_tty(self, value: Value) -> None:
-        self._on_stdin_open(value)  # a terminal keeps a shell from ending, and so does an open input
+        self._part("container", value, stdin=value)  # an open input keeps a shell running, as a terminal does
         self._lose(value)
-
-    def _on_working_dir(self, value: Value) -> None:
-        self._part("container", value, directory=value)
-
-    def _on_read_only(self, value: Value) -> None:
-        self._part("container", value, read_only=value)
 
     def _on_hostname(self, value: Value) -> None:
         if re.search(_TEMPLATE, text_of(value)):
@@ -609,7 +593,13 @@ class Service(Placement):
         elif text_of(value) not in {"bridge", "default"}:
             self._lose(value)
 
-    def _on_pid(self, value: Value) -> None:
+    def _on_device_cgroup_rules(self, value: Value) -> None:
+        self._refuse(value, "it asks for whole classes of devices: most programs need only their  devices")
+
+    def _on_privileged(self, value: Value) -> None:
+        self._refuse(value, "it asks for all rights on its node: most programs need only their  devices")
+
+    def _on_namespace(self, value: Value) -> None:
         if text_of(value) == "host":
             shared = _OF_HOST.get(value.path.rpartition(".")[2], "namespaces")
             self._refuse(value, f"only privileged apps may share the host's {shared}: most run without that")
@@ -628,52 +618,6 @@ class Service(Placement):
             if not text_of(entry).startswith("no-new-privileges"):
                 self._lose(entry, Difference.SANDBOX)
 
-    #: The method for each key of a service.
-    _CONVERTERS: ClassVar[Mapping[str, Callable[[Service, Value], None]]] = {
-        **Placement.CONVERTERS,
-        "build": _on_build,
-        "cap_add": _on_cap_add,
-        "cgroup": _on_pid,
-        "configs": _on_configs,
-        "container_name": _on_container_name,
-        "depends_on": _on_depends_on,
-        "devices": _on_devices,
-        "entrypoint": _on_entrypoint,
-        "expose": _on_expose,
-        "extra_hosts": _on_extra_hosts,
-        "healthcheck": _on_healthcheck,
-        "hostname": _on_hostname,
-        "init": _on_init,
-        "ipc": _on_pid,
-        "links": _on_links,
-        "logging": _on_logging,
-        "network_mode": _on_network_mode,
-        "networks": _on_networks,
-        "pid": _on_pid,
-        "ports": _on_ports,
-        "pre_start": _on_pre_start,
-        "pull_policy": _on_pull_policy,
-        "read_only": _on_read_only,
-        "secrets": _on_secrets,
-        "security_opt": _on_security_opt,
-        "shm_size": _on_shm_size,
-        "stdin_open": _on_stdin_open,
-        "sysctls": _on_sysctls,
-        "tmpfs": _on_tmpfs,
-        "tty": _on_tty,
-        "ulimits": _on_ulimits,
-        "userns_mode": _on_pid,
-        "uts": _on_pid,
-        "volumes": _on_volumes,
-        "volumes_from": _on_volumes_from,
-        "working_dir": _on_working_dir,
-    }
-
 
 #: Keys of a step of ``pre_start``, with their names here.
 _OF_STEPS: Final = {"command": "command", "image": "image", "user": "user", "working_dir": "directory"}
-#: Keys that have the same meaning here, under another name at most.
-_AS_IT_IS: Final[Mapping[str, str]] = {
-    "image": "image", "command": "command", "user": "user", "stop_signal": "stop_signal", "scale": "replicas",
-    "x-backup": "backup", "x-secret_env": "secret_env", "x-health": "health",
-}  # fmt: skip

@@ -1,0 +1,173 @@
+"""Has one row for each key of a Compose service, from which the readers derive their tables. Pure.
+
+The keys are those of the Compose Specification and of its earlier forms, and our extensions.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+
+class Form(Enum):
+    """How a key's value is written. That decides what counts as not set, and how two files are merged."""
+
+    PLAIN = auto()
+    SWITCH = auto()  # true or false
+    AMOUNT = auto()  # a number or a size, where 0 means "not set"
+    COMMAND = auto()  # a string or a list, which a later file replaces
+    LIST = auto()
+    STRINGS = auto()  # one string, or a list of strings
+    PAIRS = auto()  # a map, or a list of NAME=VALUE
+    NAMES = auto()  # a map by names, or a list of names
+
+
+class Key(NamedTuple):
+    """One key. Without ``to``, ``method`` or ``silent`` it is ignored with a warning (``differences.py``).
+
+    Attributes:
+        name: Its name.
+        form: How its value is written.
+        to: The field of a deploy file that gets the value as it is.
+        method: The method of ``Service`` that converts the value.
+        silent: Whether it changes nothing here, or is read together with other keys.
+        flags: The options of ``docker run`` that have the same value.
+        optional: Whether ``deploy --without`` may leave out its refused values; many programs run without.
+        lenient: Whether a refused value is left out with a warning, because ``83b5fb21`` never read the key.
+    """
+
+    name: str
+    form: Form = Form.PLAIN
+    to: str = ""
+    method: str = ""
+    silent: bool = False
+    flags: str = ""
+    optional: bool = False
+    lenient: bool = False
+
+
+_ROWS: Final = (
+    Key("annotations", Form.PAIRS, silent=True),
+    Key("attach", silent=True),
+    Key("blkio_config"),
+    Key("build", method="_on_build"),
+    Key("cap_add", Form.LIST, method="_on_cap_add", flags="cap-add", optional=True),
+    Key("cap_drop", Form.LIST, silent=True, flags="cap-drop"),
+    Key("cgroup", method="_on_namespace", flags="cgroupns", optional=True),
+    Key("cgroup_parent", flags="cgroup-parent", optional=True),
+    Key("command", Form.COMMAND, to="command"),
+    Key("configs", method="_on_configs"),
+    Key("container_name", method="_on_container_name", flags="name"),
+    Key("cpu_count", Form.AMOUNT),
+    Key("cpu_percent", Form.AMOUNT),
+    Key("cpu_period", Form.AMOUNT, flags="cpu-period"),
+    Key("cpu_quota", Form.AMOUNT, flags="cpu-quota"),
+    Key("cpu_rt_period", Form.AMOUNT),
+    Key("cpu_rt_runtime", Form.AMOUNT),
+    Key("cpu_shares", Form.AMOUNT, flags="cpu-shares"),
+    Key("cpus", Form.AMOUNT, method="_on_cpus", flags="cpus"),
+    Key("cpuset", flags="cpuset-cpus"),
+    Key("credential_spec", optional=True),
+    Key("depends_on", Form.NAMES, method="_on_depends_on", lenient=True),
+    Key("deploy", method="_on_deploy"),
+    Key("develop", silent=True),
+    Key(
+        "device_cgroup_rules",
+        Form.LIST,
+        method="_on_device_cgroup_rules",
+        flags="device-cgroup-rule",
+        optional=True,
+    ),
+    Key("devices", Form.LIST, method="_on_devices", flags="device", optional=True),
+    Key("dns", Form.STRINGS, flags="dns"),
+    Key("dns_opt", Form.STRINGS, flags="dns-opt dns-option"),
+    Key("dns_search", Form.STRINGS, flags="dns-search"),
+    Key("domainname", flags="domainname"),
+    Key("driver_opts"),
+    Key("entrypoint", Form.COMMAND, method="_on_entrypoint"),
+    Key("env_file", Form.STRINGS, silent=True, flags="env-file"),
+    Key("environment", Form.PAIRS, silent=True, flags="env"),
+    Key("expose", Form.LIST, method="_on_expose", flags="expose"),
+    Key("extends", silent=True),
+    Key("external_links", Form.LIST, flags="link"),
+    Key("extra_hosts", Form.LIST, method="_on_extra_hosts", flags="add-host", lenient=True),
+    Key("gpus", method="_on_gpus", optional=True),
+    Key("group_add", Form.LIST, flags="group-add", optional=True),
+    Key("healthcheck", method="_on_healthcheck"),
+    Key("hostname", method="_on_hostname", flags="hostname", lenient=True),
+    Key("image", to="image"),
+    Key("init", Form.SWITCH, to="container.init", flags="init", lenient=True),
+    Key("ipc", method="_on_namespace", flags="ipc", optional=True),
+    Key("isolation"),
+    Key("label_file", Form.STRINGS, silent=True),
+    Key("labels", Form.PAIRS, silent=True, flags="label"),
+    Key("links", method="_on_links"),
+    Key("log_driver"),
+    Key("log_opt"),
+    Key("logging", method="_on_logging"),
+    Key("mac_address", flags="mac-address"),
+    Key("mem_limit", Form.AMOUNT, method="_on_mem_limit", flags="memory"),
+    Key("mem_reservation", Form.AMOUNT, flags="memory-reservation"),
+    Key("mem_swappiness", Form.AMOUNT, flags="memory-swappiness"),
+    Key("memswap_limit", Form.AMOUNT, flags="memory-swap"),
+    Key("models", Form.NAMES),
+    Key("net"),
+    Key("network_mode", method="_on_network_mode", optional=True),
+    Key("networks", Form.NAMES, method="_on_networks"),
+    Key("oom_kill_disable", Form.SWITCH, flags="oom-kill-disable"),
+    Key("oom_score_adj", Form.AMOUNT, flags="oom-score-adj"),
+    Key("pid", method="_on_namespace", flags="pid", optional=True),
+    Key("pids_limit", method="_on_pids_limit", flags="pids-limit", lenient=True),
+    Key("platform", method="_on_platform", flags="platform"),
+    Key("ports", Form.LIST, method="_on_ports", flags="publish"),
+    Key("post_start"),
+    Key("pre_start", method="_on_pre_start"),
+    Key("pre_stop"),
+    Key("privileged", Form.SWITCH, method="_on_privileged", flags="privileged", optional=True),
+    Key("profiles", Form.STRINGS, silent=True),
+    Key("provider"),
+    Key("pull_policy", method="_on_pull_policy", flags="pull"),
+    Key("pull_refresh_after"),
+    Key("read_only", Form.SWITCH, to="container.read_only", flags="read-only", lenient=True),
+    Key("restart", method="_on_restart", flags="restart"),
+    Key("runtime", flags="runtime", optional=True),
+    Key("scale", to="replicas"),
+    Key("secrets", method="_on_secrets"),
+    Key("security_opt", Form.LIST, method="_on_security_opt", flags="security-opt", optional=True),
+    Key("shm_size", Form.AMOUNT, method="_on_shm_size", flags="shm-size", lenient=True),
+    Key("stdin_open", Form.SWITCH, to="container.stdin", flags="interactive", lenient=True),
+    Key("stop_grace_period", method="_on_stop_grace_period"),
+    Key("stop_signal", to="stop_signal", flags="stop-signal"),
+    Key("storage_opt"),
+    Key("sysctls", Form.PAIRS, method="_on_sysctls", flags="sysctl", optional=True, lenient=True),
+    Key("tmpfs", Form.STRINGS, method="_on_tmpfs", flags="tmpfs"),
+    Key("tty", Form.SWITCH, method="_on_tty", flags="tty", lenient=True),
+    Key("ulimits", method="_on_ulimits", lenient=True),
+    Key("use_api_socket", Form.SWITCH, optional=True),
+    Key("user", to="user", flags="user"),
+    Key("userns_mode", method="_on_namespace", flags="userns", optional=True),
+    Key("uts", method="_on_namespace", flags="uts", optional=True),
+    Key("version", silent=True),
+    Key("volume_driver"),
+    Key("volumes", Form.LIST, method="_on_volumes", flags="volume", optional=True),
+    Key("volumes_from", method="_on_volumes_from"),
+    Key("working_dir", to="container.directory", flags="workdir", lenient=True),
+    Key("x-backup", to="backup"),
+    Key("x-domain", silent=True),
+    Key("x-domains", silent=True),
+    Key("x-health", to="health"),
+    Key("x-proxy_protocol", silent=True),
+    Key("x-proxy-protocol", silent=True),
+    Key("x-secret_env", to="secret_env"),
+)
+KEYS: Final = {key.name: key for key in _ROWS}
+
+
+def with_form(form: Form) -> frozenset[str]:
+    """Return the names of the keys with a form."""
+    return frozenset(key.name for key in _ROWS if key.form is form)
+
+
+def flags_for(*forms: Form) -> dict[str, str]:
+    """Return the options of ``docker run`` for the keys with some forms, each with its key."""
+    return {flag: key.name for key in _ROWS if key.form in forms for flag in key.flags.split()}
