@@ -5,24 +5,32 @@ Every refusal is ``SWL-608`` with the fault and a value that would be accepted.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
+from typing import Final
 
 import msgspec
 
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.contradictions import FieldFault, contradictions
 from swarmlet.manifests.domain_validation import domain_faults
-from swarmlet.manifests.output_validation import output_faults
-from swarmlet.manifests.step_validation import step_faults, variable_faults
 from swarmlet.model.assignment_size import fits
 from swarmlet.model.classification import NODE_CLASSES, parse_class
 from swarmlet.model.constraints import parse_constraint
 from swarmlet.model.names import MAX_NAME, is_node_name, to_node_name
-from swarmlet.model.workload import LEAST_CONTAINER_MB, Assignment, Kind, WorkloadSpec
+from swarmlet.model.outputs import overlap, place_of
+from swarmlet.model.paths import from_root, is_in
+from swarmlet.model.spec import Isolation, Mode, Step, is_root
+from swarmlet.model.steps import disk_scratch
+from swarmlet.model.workload import LEAST_CONTAINER_MB, Assignment, Kind, RestartPolicy, WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: The longest any assignment id gets: workload id, replica, epoch.
 _LONG_ID = "x" * 64
+
+#: Directories of every container that end with its program.
+_IN_MEMORY: Final = ("/dev", "/proc", "/run", "/sys")
+
+_OF_CONTAINERS: Final = ("image", "entrypoint", "user", "never_root", "directory", "mounts")
 
 
 def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> WorkloadSpec:
@@ -132,3 +140,120 @@ def _generated_name(request: SubmitRequest, workload_id: str) -> str:
     else:
         program = request.command[0].rpartition("/")[2]
     return f"{(to_node_name(program) or 'work')[: MAX_NAME - 7]}-{workload_id[:6]}"
+
+
+# ---- outputs
+
+
+def output_faults(request: SubmitRequest) -> Iterator[FieldFault]:
+    """Yield a refusal for each fault of ``outputs`` and ``outputs_keep_s``."""
+    if not request.outputs:
+        if request.outputs_keep_s:
+            detail = "outputs_keep (--outputs-keep) is for outputs, and there are none"
+            yield FieldFault("outputs_keep_s", detail, "name the files in  outputs  (--outputs PATH)")
+        return
+    if request.mode not in {None, Mode.BATCH} or request.restart is RestartPolicy.ALWAYS:
+        detail = "outputs (--outputs) is for tasks that end, and this continues"
+        yield FieldFault("outputs", detail, "mode: batch; other workloads keep their files in volumes")
+    for number, path in enumerate(request.outputs):
+        other = next((one for one in request.outputs[:number] if overlap(place_of(one), place_of(path))), "")
+        repeated = (f"which overlaps {other[:80]!r}", "name each file or folder once") if other else None
+        if fault := _wrong_form(path, request) or _wrong_place(path, request) or repeated:
+            yield FieldFault(
+                f"outputs.{number}", f"outputs (--outputs) has {path[:80]!r}, {fault[0]}", fault[1]
+            )
+
+
+def _wrong_form(path: str, request: SubmitRequest) -> tuple[str, str] | None:
+    """Return why a text is no path of an output, with advice."""
+    if place_of(path) == "/" or ".." in path.split("/") or any(ord(letter) < 32 for letter in path):
+        return (
+            "which is not a file or folder below the task's directory",
+            "write model.pt, or out for a folder",
+        )
+    if "*" in path or "?" in path:
+        return "and patterns are not expanded", "write the files into one folder, and name that"
+    if path.startswith("~/") or (path.startswith("/") and not request.kind.needs_engine):
+        return "which is not relative to the task's directory", "write model.pt, or out for a folder"
+    return None
+
+
+def _wrong_place(path: str, request: SubmitRequest) -> tuple[str, str] | None:
+    """Return why an output would not be there at the end of its task, with advice."""
+    place, volumes = place_of(path), [place_of(volume.path) for volume in request.volumes]
+    if not request.kind.needs_engine:
+        is_shared = any(overlap(place, volume) for volume in volumes)
+        return ("which overlaps a volume", "write it beside the volume") if is_shared else None
+    on_disk = [*volumes, *map(place_of, disk_scratch(request))]
+    is_read_only = request.isolation is Isolation.STRICT or (
+        request.container and request.container.read_only
+    )
+    advice = "write it into a directory of  scratch  that  container: {scratch_on_disk: [...]}  names too"
+    if not path.startswith("/"):  # the image has the working directory
+        return (
+            ("and the container may write only to memory", advice) if is_read_only and not on_disk else None
+        )
+    if any(overlap(place, place_of(folder.path)) for folder in request.folders or ()):
+        return "which overlaps a folder of the node", "write it beside the folder"
+    in_memory = is_read_only or any(is_in(place, place_of(one)) for one in (*_IN_MEMORY, *request.scratch))
+    if in_memory and not any(is_in(place, folder) for folder in on_disk):
+        return "which is not on disk, and ends with the container", advice
+    return None
+
+
+# ---- steps before a start
+
+
+def variable_faults(
+    names: Iterable[str], taken: Container[str], field: str, owner: str
+) -> Iterator[FieldFault]:
+    """Yield a fault for each name that no variable can have, or that ``env`` has ``taken``."""
+    for name in names:
+        if "=" in name or "\0" in name:
+            detail = f"{owner} has {name[:40]!r}, which cannot name an environment variable"
+            yield FieldFault(field, detail, "a name such as DB_PASSWORD")
+        elif name in taken:
+            yield FieldFault(field, f"{owner} has {name[:40]}, which env has too", "leave one of them out")
+
+
+def step_faults(request: SubmitRequest) -> Iterator[FieldFault]:
+    """Yield the faults of a workload's steps."""
+    names: set[str] = set()
+    for position, (written, step) in enumerate(zip(request.before or (), request.steps(), strict=True)):
+        field, owner = f"before.{position}", f"step {step.name}"
+        if step.name in names:
+            yield FieldFault(field, f"before has two steps with the name {step.name}", "name each once")
+        names.add(step.name)
+        yield from variable_faults(step.env, (), f"{field}.env", f"env of {owner}")
+        yield from variable_faults(step.secret_env, step.env, f"{field}.secret_env", f"secret_env of {owner}")
+        for name, detail, hint in _problems(written, request):
+            yield FieldFault(f"{field}.{name}", f"{owner} {detail}", hint)
+
+
+def _problems(step: Step, request: SubmitRequest) -> Iterator[tuple[str, str, str]]:
+    """Yield each faulty field of a step, with its fault and a hint."""
+    program = (*step.entrypoint, *step.command)
+    if not (program[0].strip() if program else step.image):
+        yield "command", "has nothing to run", "command: [./migrate]"
+    if any("\0" in word for word in (*program, *step.env.values())):
+        yield "command", "holds a zero byte in its command or a variable", "leave it out"
+    if request.kind is not Kind.CONTAINER:
+        for name in _OF_CONTAINERS:
+            if getattr(step, name):
+                yield (
+                    name,
+                    f"has {name}, which is for containers, and this is a {request.kind}",
+                    "leave it out",
+                )
+        return
+    if step.user and is_root(step.user) and (step.never_root or request.isolation is Isolation.STRICT):
+        rule = "never_root" if step.never_root else "isolation: strict"
+        yield "user", f"runs as root, and with {rule} no container starts as root", "user: 1000"
+    paths = (*(volume.path for volume in request.volumes), *(folder.path for folder in request.folders or ()))
+    sources = set(map(from_root, (*paths, *request.scratch)))
+    for path, source in (step.mounts or {}).items():
+        if from_root(source) not in sources:
+            detail = f"mounts {source[:80]!r}, where the workload has no volume, folder or scratch directory"
+            yield "mounts", detail, f"scratch: [{source[:80]}]"
+        if {"", ".", ".."} & {*from_root(path).split("/")[1:]}:
+            yield "mounts", f"mounts at {path[:80]!r}: it may be a folder", "/work"

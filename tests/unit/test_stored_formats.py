@@ -24,7 +24,7 @@ from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.host.own_address import OwnAddress
 from swarmlet.coordinator.kube.records import opened
-from swarmlet.coordinator.nodes.history_files import HistoryFiles, records
+from swarmlet.coordinator.nodes.history_recorder import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.store import node_updates, objects, queries, revisions
 from swarmlet.coordinator.store.dismissals import dismissals

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import contextvars
+import gc
 import operator
+import sys
 import threading
 import time
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Iterable, Iterator, MappingView
 from functools import partial
+from pathlib import Path
+from types import FunctionType, GeneratorType, ModuleType
 from typing import Any, Final
 
+from swarmlet.client.environment.plugins import is_in_sites
 from swarmlet.client.functions.arrivals import Arrivals
 from swarmlet.client.functions.dispatch import Call
-from swarmlet.client.functions.input_threads import needs_thread
 from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import Function, arguments_of
 from swarmlet.client.functions.pools import Submitter, Task
@@ -22,6 +27,11 @@ from swarmlet.errors import SwarmletError
 _GROUP, _GROUP_S = 1000, 0.02
 #: Seconds that the start of a ``map`` waits for its first input.
 _FIRST_S: Final = 0.1
+
+_AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, deque, MappingView)
+#: The objects around an iterator among which a connection to SQLite is looked for.
+_MOST_OBJECTS: Final = 20_000
+_MOST_ITEMS: Final = 200
 
 
 class Feeder:
@@ -139,3 +149,42 @@ class Feeder:
         return {
             number: Task(subject, arguments.pickled(), partial(arrivals.add, number, arguments.new_bytes))
         }
+
+
+# ---- which thread reads the inputs
+
+
+def needs_thread(inputs: Iterable[object], iterator: Iterator[object]) -> bool:
+    """Return whether inputs may be slow to come, and another thread may read them."""
+    return not (isinstance(inputs, _AT_HAND) or hasattr(inputs, "__array__") or _uses_sqlite(iterator))
+
+
+def _uses_sqlite(iterator: object) -> bool:
+    """Return whether an iterator can reach a connection to SQLite, which only its own thread may use."""
+    sqlite = sys.modules.get("sqlite3")
+    pending, seen = deque([iterator] if sqlite else []), set[int]()
+    while pending and len(seen) < _MOST_OBJECTS:
+        value = pending.popleft()
+        if sqlite and issubclass(type(value), (sqlite.Connection, sqlite.Cursor)):
+            return True
+        if id(value) not in seen:
+            seen.add(id(value))
+            pending += _reached_by(value)
+    return False
+
+
+def _reached_by(value: object) -> list[object]:
+    if type(value) is FunctionType:
+        return [*map(value.__globals__.get, value.__code__.co_names), *(value.__closure__ or ())]
+    if type(value) is GeneratorType and (frame := value.gi_frame) is not None:
+        return [*map(frame.f_globals.get, frame.f_code.co_names), *frame.f_locals.values()]
+    if issubclass(type(value), ModuleType | type):
+        return [*vars(value).values()][:_MOST_ITEMS] if _is_own(value) else []
+    return gc.get_referents(value)[:_MOST_ITEMS]
+
+
+def _is_own(value: object) -> bool:
+    """Return whether a module or class is the program's own, so that its variables count."""
+    module = sys.modules.get(value.__module__) if isinstance(value, type) else value
+    name, file = (str(getattr(module, "__dict__", {}).get(key)) for key in ("__name__", "__file__"))
+    return name.partition(".")[0] not in sys.stdlib_module_names and not is_in_sites(Path(file))

@@ -6,6 +6,7 @@ covers what cloudpickle would send as a name that means nothing on a node.
 
 from __future__ import annotations
 
+import enum
 import functools
 import marshal
 import operator
@@ -22,7 +23,7 @@ from weakref import WeakKeyDictionary
 import cloudpickle
 
 from swarmlet.client.environment import plugins
-from swarmlet.client.functions import bytecode, classes, registries
+from swarmlet.client.functions import bytecode, registries
 from swarmlet.client.functions.pieces import Writer
 from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker import definitions, wire
@@ -39,6 +40,9 @@ _ALIAS: Final = getattr(typing, "TypeAliasType", None)
 _WITH_SETTER: Final = 6
 #: A global that the initializer replaces travels all the same if it has at most so many bytes.
 _SMALL_BYTES: Final = 10**6
+
+#: What the new member of an enumeration has already.
+_OF_MEMBERS: Final = frozenset({"__objclass__", "_name_", "_sort_order_", "_value_", "_inverted_"})
 
 
 @dataclass
@@ -128,7 +132,7 @@ class Pickler(_Values):
             self._need(value.__name__)
         elif isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
             return self._definition(
-                value, classes.completed(value, reduced) if isinstance(value, type) else reduced
+                value, _completed_class(value, reduced) if isinstance(value, type) else reduced
             )
         elif isinstance(value, type | FunctionType | BuiltinFunctionType):
             self._need(value.__module__ if is_importable(value) else "")
@@ -302,3 +306,27 @@ def _raw(data: Any) -> Any:
 
 def _attribute(module: str, name: str) -> object:
     return getattr(sys.modules.get(module), name, None)
+
+
+# ---- classes
+
+
+def _completed_class(kind: type, reduced: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return the reduction of a class that travels by value."""
+    make, arguments, state, _, _, set_state = reduced
+    if issubclass(kind, enum.Enum):
+        members: dict[str, enum.Enum] = dict(kind.__members__)  # with its aliases
+        bases = arguments[0]
+        arguments = (*arguments[:3], {name: member.value for name, member in members.items()}, *arguments[4:])
+        own = {
+            name: {key: one for key, one in vars(member).items() if key not in _OF_MEMBERS}
+            for name, member in members.items()
+        }
+        rest = {name: value for name, value in state[0].items() if name not in members}
+        state, set_state = (set_state, (rest, state[1]), own), definitions.set_enum
+    else:
+        bases, body = arguments[2], {**arguments[3], "__qualname__": kind.__qualname__}
+        if "__slots__" in vars(kind) and typing.NamedTuple not in bases:  # that sets them itself
+            body["__slots__"] = vars(kind)["__slots__"]
+        arguments = (*arguments[:3], body, *arguments[4:])
+    return definitions.skeleton, (make, arguments, bases), state, None, None, set_state

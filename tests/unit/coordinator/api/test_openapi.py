@@ -12,9 +12,8 @@ import msgspec
 import pytest
 from jsonschema import Draft202012Validator
 
-from swarmlet.coordinator.api.descriptions import describe
 from swarmlet.coordinator.api.handlers import Operation
-from swarmlet.coordinator.api.openapi import ERRORS, QUERIES, document
+from swarmlet.coordinator.api.openapi import ERRORS, QUERIES, describe, document
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing

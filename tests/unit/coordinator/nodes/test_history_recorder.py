@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from swarmlet.clock import SystemClock
-from swarmlet.coordinator.nodes.history_files import HistoryFiles
-from swarmlet.coordinator.nodes.history_recorder import Recording
+from swarmlet.coordinator.nodes.history_recorder import HistoryFiles, Recording
 from swarmlet.model.health import Reading
 from tests.fakes.coordinator import inside
 
