@@ -184,12 +184,13 @@ class RestorePlan(View, frozen=True, kw_only=True):
     """The name of the node for each tree of a restore, and the name of the transfer to these nodes.
 
     A tree of a workload that runs on every node is left out if its node is not in this cluster. ``notes`` say
-    which constraints change.
+    which constraints change, and ``warnings`` which data the app will lack.
     """
 
     name: str
     nodes: dict[str, str]
     notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):

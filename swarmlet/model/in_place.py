@@ -1,4 +1,4 @@
-"""Finds the folders that workloads mount in place, and words what follows from them. Pure."""
+"""Finds the folders of a node that workloads mount, which backups and moves leave out. Pure."""
 
 from __future__ import annotations
 
@@ -19,3 +19,15 @@ def why_not_copied(workloads: Iterable[WorkloadFields]) -> str:
     """Return what backups and moves leave out of workloads; empty if they mount nothing in place."""
     sources = few(sources_of(workloads), 3)
     return sources and f"what is mounted in place is in no backup, and does not move: {sources}"
+
+
+def why_not_backed_up(workloads: Iterable[WorkloadFields]) -> str:
+    """Return a warning that backups lack the shared folders that workloads write to; empty without any."""
+    folders = (one for workload in workloads for one in workload.folders or ())
+    paths = few(
+        sorted({one.host_path or one.name for one in folders if not (one.source or one.read_only)}), 5
+    )
+    return paths and (
+        f"what the app writes to {paths} is not in its backups, which hold only volumes. Back up and restore"
+        " shared folders with another tool"
+    )

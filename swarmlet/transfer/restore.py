@@ -152,6 +152,8 @@ def _announce(
             target.warn(f"{short_name(name)} is left out: this cluster has no node {missing}")
     for note in plan.notes:
         target.say(note)
+    for warning in plan.warnings:
+        target.warn(warning)
     return on_nodes
 
 

@@ -22,6 +22,7 @@ from swarmlet.transfer.tree_writer import write_directory
 
 #: The directory in a target that has the copy until it is whole.
 _DRAFT: Final = ".swarmlet-copy"
+_MOST_LOSSES: Final = 10
 
 
 def conflicts(source: str, target: str) -> Iterator[bytes]:
@@ -37,8 +38,8 @@ def conflicts(source: str, target: str) -> Iterator[bytes]:
 def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
     """Copy each source into its target; return what each target did not keep.
 
-    No target changes before all copies are whole and on the disk. An empty target gets the owner and the mode
-    of its source, unless that belongs to root.
+    No target changes before all copies are whole and on the disk. An unused target gets the owner and the
+    mode of its source, unless that belongs to root. One target may lie in another.
 
     Raises:
         OSError: A file cannot be read or written.
@@ -46,16 +47,18 @@ def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
     """
     drafts = [f"{target}/{_DRAFT}" for _, target in pairs]
     try:
-        losses = []
-        for (source, _), draft in zip(pairs, drafts, strict=True):
+        for draft in drafts:
             _remove(draft)
+        unused, losses = {target for _, target in pairs if _is_unused(target)}, []
+        for (source, _), draft in zip(pairs, drafts, strict=True):
             losses.append(write_directory(map(_without_rights, directory_items(source)), draft))
         for (_, target), draft in zip(pairs, drafts, strict=True):
             root = os.lstat(draft)
-            if root.st_uid and os.listdir(target) == [_DRAFT]:
+            if root.st_uid and target in unused:
                 os.chown(target, root.st_uid, root.st_gid)
                 os.chmod(target, stat.S_IMODE(root.st_mode))
-            _move_missing(draft, target)
+        for number, ((_, target), draft) in enumerate(zip(pairs, drafts, strict=True)):
+            losses[number] += tuple(_move_missing(draft, target))[:_MOST_LOSSES]
     finally:
         for draft in drafts:
             _remove(draft)
@@ -72,13 +75,26 @@ def _without_rights(item: Item) -> Item:
     return item._replace(entry=replace(entry, mode=entry.mode & 0o777, attributes=attributes))
 
 
-def _move_missing(source: str, target: str) -> None:
+def _is_unused(folder: str) -> bool:
+    """Return whether a folder is empty, or is root's and has only empty folders, as sharing creates them."""
+    if os.lstat(folder).st_uid:
+        return not os.listdir(folder)
+    return not any(files for _, _, files in os.walk(folder))
+
+
+def _move_missing(source: str, target: str, below: str = "") -> Iterator[str]:
+    """Move what a target lacks into it; yield what the app had in its volume and does not get."""
+    user, there = os.lstat(source).st_uid, os.lstat(target)
+    if user not in {0, there.st_uid} and not there.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
+        yield f"write access for user {user} (grant it with chown){below and f' to {below!a}'}"
     for name in os.listdir(source):
         inner, place = f"{source}/{name}", f"{target}/{name}"
         if not os.path.lexists(place):
             os.rename(inner, place)
         elif _is_directory(inner) and _is_directory(place):
-            _move_missing(inner, place)
+            yield from _move_missing(inner, place, f"{below}{name}/")
+        elif not is_alike(*(examine(one, os.fsencode(name)).entry for one in (source, target))):
+            yield f"{below + name!a}, because another volume has a different file with that name"
 
 
 def _remove(path: str) -> None:

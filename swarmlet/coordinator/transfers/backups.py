@@ -22,7 +22,7 @@ from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget
 from swarmlet.model.backup_layout import COORDINATOR, protection_warning
 from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
-from swarmlet.model.in_place import why_not_copied
+from swarmlet.model.in_place import why_not_backed_up, why_not_copied
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
@@ -80,7 +80,8 @@ def backup_warnings(cluster: ClusterState, application: Application, *others: No
         )
     if idle := without_command(cluster, application):
         warnings.append(f"the backup command of {few(idle, 5)} is skipped: it needs a running replica")
-    return tuple(filter(None, (*warnings, why_not_copied(row.spec for row in application.workloads))))
+    specs = [row.spec for row in application.workloads]
+    return tuple(filter(None, (*warnings, why_not_copied(specs), why_not_backed_up(specs))))
 
 
 def without_command(cluster: ClusterState, application: Application) -> list[str]:
@@ -140,7 +141,8 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
         raise error(Code.TRANSFER_FAILED, detail=reason)
     owners = owners_by_node(cluster, application)
     if not owners:
-        raise invalid_request(f"no node has a volume of {application.name}", "stratoswarm volume ls")
+        hint = why_not_backed_up(row.spec for row in application.workloads) or "stratoswarm volume ls"
+        raise invalid_request(f"no node has a volume of {application.name}", hint)
     found: dict[str, Open] = {COORDINATOR: lambda: description_of(steps, application)}
     for node_uid, on_node in owners.items():
         node = cluster.nodes[node_uid]

@@ -206,6 +206,31 @@ def test_a_named_volume_is_not_taken_for_a_shared_folder_of_the_same_name(home: 
     assert [one.name for one in folder.iterdir()] == ["photo"]
 
 
+def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
+    home: Home, image: str, tmp_path: Path
+) -> None:
+    def said(*words: object) -> str:
+        done = home.stratoswarm(*map(str, words))
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    folder, before, after = tmp_path / "srv/j", tmp_path / "before.tar", tmp_path / "after.tar"
+    service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: ["{folder}:/data"]'
+    app, warning = project(home, "j", f"  web: {{{service}}}"), f"{folder} is not in its backups"
+    said("deploy", app)
+    assert warning not in said("backup", "j", before)
+    folder.mkdir(parents=True)
+    (folder / "film").touch()
+    assert f"does not see the files in {folder}" in said("deploy", app)
+    assert on_node(home, "share", str(folder)).returncode == 0
+    assert warning in said("deploy", app, "--use-shared")
+    assert warning in said("backup", "j", after)
+    assert warning in said("restore", after, "--replace")
+    project(home, "j", f"  web: {{{service}, x-backup: {{schedule: '0 4 * * *', folder: shelf}}}}")
+    assert warning in said("deploy", app, "--dry-run")
+    assert f"without what it wrote to the folder {folder}" in said("restore", before, "--replace")
+
+
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(
     home: Home, image: str, engine: docker.APIClient, tmp_path: Path
 ) -> None:

@@ -57,3 +57,18 @@ def test_only_an_empty_host_changes_its_owner_and_no_program_keeps_rights(
     Path(volume, "su").chmod(0o6755)
     merge([(volume, folder)])
     assert (Path(folder).stat().st_uid, Path(folder, "su").stat().st_mode & 0o7777) == (after, 0o755)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root gives files away")
+def test_a_folder_inside_another_leaves_both_writable_and_what_cannot_be_kept_is_named(
+    tmp_path: Path,
+) -> None:
+    inner, outer = tree(tmp_path / "inner", {"a": "1"}), tree(tmp_path / "outer", {"dl/a": "2"})
+    (downloads := tmp_path / "media/dl").mkdir(parents=True)
+    for volume in (inner, outer):
+        os.chown(volume, 70, 70)
+    first, (second,) = merge([(inner, str(downloads)), (outer, str(downloads.parent))])
+    assert (downloads.stat().st_uid, downloads.parent.stat().st_uid) == (70, 70)
+    assert (first, "'dl/a', because another volume" in second) == ((), True)
+    Path(used := tree(tmp_path / "used", {"film": ""})).chmod(0o755)
+    assert merge([(inner, used)]) == [("write access for user 70 (grant it with chown)",)]

@@ -13,7 +13,7 @@ from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
-from swarmlet.model.in_place import sources_of, why_not_copied
+from swarmlet.model.in_place import sources_of, why_not_backed_up, why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
@@ -62,7 +62,10 @@ def host_warnings(
                     f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
                     f" What it wrote there stays in the volume {volume.name}, and is not copied"
                 )
-    yield from ambiguous_folders(cluster, [diff.spec for diff in diffs if diff.change is not Change.REMOVE])
+    specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
+    if copied or any(spec.backup for spec in specs):
+        yield from filter(None, [why_not_backed_up(specs)])
+    yield from ambiguous_folders(cluster, specs)
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
         allowing = [features for features in whole.features.values() if PRIVILEGED in features]
@@ -128,6 +131,15 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
                 f"{after.own_name} gets the volume {volume} at {folder.path}, without what it wrote to the"
                 f" folder {folder.host_path}"
             )
+
+
+def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+    """Yield the shared folders that a restore does not bring back, and those that the app loses by it."""
+    yield from filter(None, [why_not_backed_up(specs)])
+    now = {row.spec.name: row.spec for row in oldest_first(cluster, app)} if app else {}
+    for spec in specs:
+        for sentence in left_folders(now.get(spec.name, spec), spec):
+            yield f"this backup is from before the switch to a shared folder, so {sentence}"
 
 
 def refuse_going_back(now: WorkloadSpec, earlier: WorkloadSpec) -> None:

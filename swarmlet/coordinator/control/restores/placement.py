@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy, file_volumes
+from swarmlet.coordinator.control.deployments import deploy, file_volumes, host_changes
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.images import pull_rules
@@ -128,8 +128,12 @@ class Restore(NamedTuple):
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
+        running = [row.spec for row in _current_rows(cluster, specs)] if request.only else []  # these stay
         return RestorePlan(
-            name=self.transfer, nodes={tree: node.name for tree, node in nodes.items()}, notes=notes
+            name=self.transfer,
+            nodes={tree: node.name for tree, node in nodes.items()},
+            notes=notes,
+            warnings=tuple(host_changes.restore_warnings(cluster, request.deployment.app, running or specs)),
         )
 
     async def recorded(self, guard: Callable[[], None] = lambda: None) -> Callable[[Job], Awaitable[None]]:

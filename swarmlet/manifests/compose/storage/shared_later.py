@@ -15,7 +15,7 @@ _KEEPS_VOLUME: Final = (
     " use the folder from then on, deploy with  --use-shared"
 )
 _WOULD_HIDE: Final = (
-    "the folder {path} would hide the volume {volume}, which has data of {service}. To copy that into the"
+    "the folder {path} would hide the volume {volume}, which {service} has used. To copy that into the"
     " folder, deploy with  --use-shared  or, to leave it in the volume, with  --use-shared --no-copy {path}"
 )
 

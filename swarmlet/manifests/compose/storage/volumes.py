@@ -49,6 +49,10 @@ _ARE_UNLENT: Final = (
     "starts as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
     "and others start as empty volumes that no other app sees. To use the folders instead, {share}",
 )
+_ARE_UNSEEN: Final = (
+    "is a volume, so the app does not see the files in {paths}. To use that folder instead, {share}",
+    "and others are volumes, so the app does not see the files in {paths}. To use these folders, {share}",
+)
 _SHARE: Final = "run  {command}  on its node, and then deploy with  --use-shared"
 _SHARE_WHOLE: Final = (
     "write the whole path in place of ~, run  swarmlet share PATH  on its node, and deploy with  --use-shared"
@@ -176,7 +180,7 @@ class _Placing:
         self._names = _names(mounts, volumes, paths, app)
         self._written = {mount.source for mount in every if not mount.read_only}
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
-        self._missing, self._unlent = list[_Told](), list[_Told]()
+        self._missing, self._unlent, self._unseen = list[_Told](), list[_Told](), list[_Told]()
         self._has_zone, self._service = False, ""
         self._folders: list[_Folder] = []
         #: The first service that names a volume has it, and the others use that one.
@@ -368,6 +372,8 @@ class _Placing:
         elif self._paths.was_shared(self._app, path, mount.target):
             self._refuse(mount, f"the app has used the folder {path}, which no node shares now. {share}")
         elif self._has_data(mount):
+            if self._has_files_here(mount, path) and not self._paths.adopts:
+                self._unseen.append(_Told(mount.where, path))
             return "volume"
         elif not is_written:
             self._refuse(mount, f"no node shares {path}. {share}")
@@ -388,15 +394,19 @@ class _Placing:
             return f"no node shares {path}, and the data that is in the volume {before} would be missing"
         if around := self._paths.lent_around(path):
             return f"a node shares {around}, but not {path} itself, whose files would be missing"
-        if self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY:
+        if self._has_files_here(mount, path):
             return f"no node shares {path}, and the files that it has on this machine would be missing"
         return ""
+
+    def _has_files_here(self, mount: Mount, path: str) -> bool:
+        return self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY
 
     def notices(self) -> Iterator[Fault]:
         """Yield one notice for all volumes that begin otherwise than their paths let expect."""
         for told, alone, several in (
             (self._missing, *_ARE_MISSING),
             (self._unlent, *_ARE_UNLENT),
+            (self._unseen, *_ARE_UNSEEN),
         ):
             paths = [*dict.fromkeys(entry.path for entry in told)]
             if told:
