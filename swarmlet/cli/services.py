@@ -180,9 +180,7 @@ def other_node(directory: str) -> str:
         for cluster in installed.find(CLUSTER)
         if not os.access(cluster.directory, os.X_OK) or installed.has_data(AGENT, f"{cluster.directory}/node")
     ]
-    return (
-        f"run the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
-    )
+    return f"the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
 
 
 def way_to(found: Found) -> str:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from swarmlet.boot.installed import Found
 
 _PROGRAM = "stratoswarm"
-_WITH_SUDO = "run the same command with sudo, as there is a cluster in {}"
+_WITH_SUDO = "the same command with sudo, as there is a cluster in {}"
 
 
 def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletError:
@@ -57,9 +57,7 @@ def of_service(socket: str) -> str:
     if not manager.is_running():
         start = f"{sudo(os.geteuid())}stratoswarm up"
         return f"{start}  starts its service, which is stopped;  {manager.log_command}  says why it ended"
-    return (
-        f"run the same command in a moment, as its service may be restarting; its log:  {manager.log_command}"
-    )
+    return f"the same command in a moment, as its service may be restarting; its log:  {manager.log_command}"
 
 
 def of_roots_service() -> str:
@@ -83,9 +81,7 @@ def beside_roots_service() -> str:
 def of_others() -> str:
     """Return the advice for a cluster of another user, as far as this one can see it."""
     found = _of_another_user()
-    return (
-        f"run the same command {way_to(found)}, as there is a cluster in {found.directory}" if found else ""
-    )
+    return f"the same command {way_to(found)}, as there is a cluster in {found.directory}" if found else ""
 
 
 def beside_users() -> str:
@@ -124,4 +120,4 @@ def of_caller(user: str | None) -> str:
     place = Environment(has_data=False, in_container=False, is_root=False, home=home, state_home=None)
     directory = default_data_dir(_PROGRAM, place)
     has_cluster = os.path.exists(f"{directory}/{DATABASE}")  # noqa: PTH110
-    return f"run the same command without sudo, as there is a cluster in {directory}" if has_cluster else ""
+    return f"the same command without sudo, as there is a cluster in {directory}" if has_cluster else ""
