@@ -1,14 +1,22 @@
 # The manual: `make site`. Paths begin at the root of the repository (scripts/site_files.py).
 site_name: Swarmlet
 site_dir: build/site
-use_directory_urls: false # the pages also work from a folder, without a server
+use_directory_urls: false # the pages also work from a folder; only search needs a server
 hooks: [scripts/site_files.py]
 theme:
-  name: readthedocs
-  highlightjs: false # it would come from another site
+  name: material
+  font: false # it would come from another site
+  icon: {logo: material/hexagon-multiple}
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+plugins: [search]
 extra_css: [docs/site.css]
 markdown_extensions:
   - toc: {permalink: true}
+  - pymdownx.highlight
+  - pymdownx.superfences
 not_in_nav: docs/adr/0*.md
 validation:
   omitted_files: warn
@@ -22,31 +30,32 @@ nav:
       - Contents: docs/index.md
       - Install: deploy/README.md
       - Tutorial: docs/start/tutorial.md
+      - Comparison: docs/start/comparison.md
   - Concepts:
       - Nodes: docs/concepts/nodes.md
-      - Workloads and applications: docs/concepts/workloads.md
+      - Workloads and apps: docs/concepts/workloads.md
       - Placement: docs/concepts/placement.md
       - Volumes: docs/concepts/data.md
       - Low-data mode: docs/concepts/low-data.md
-      - Ports: docs/concepts/ports.md
-      - Names: docs/concepts/names.md
+      - Published ports: docs/concepts/ports.md
+      - Service names: docs/concepts/names.md
       - Domains and HTTPS: docs/concepts/domains.md
       - Security: SECURITY.md
   - Guides:
-      - Add devices: docs/guides/joining.md
-      - Nodes in clouds: docs/guides/clouds.md
+      - Add nodes: docs/guides/joining.md
+      - Cloud machines: docs/guides/clouds.md
       - Compose: docs/guides/compose.md
       - Kubernetes: docs/guides/kubectl.md
       - Programs and scripts: docs/guides/scripts.md
-      - Rollouts: docs/guides/rollouts.md
+      - Updates and rollbacks: docs/guides/rollouts.md
       - Images: docs/guides/images.md
-      - Results of tasks: docs/guides/results.md
+      - Task results: docs/guides/results.md
       - Schedules: docs/guides/schedules.md
-      - Devices, folders and GPUs: docs/guides/devices.md
+      - Host folders, devices and GPUs: docs/guides/devices.md
       - Privileged apps: docs/guides/privileged.md
       - Secrets: docs/guides/secrets.md
-      - Output, exec and cp: docs/guides/inspecting.md
-      - Application backups: docs/guides/backups.md
+      - Logs, exec and cp: docs/guides/inspecting.md
+      - App backups: docs/guides/backups.md
       - Off-site copies: docs/guides/offsite.md
       - Python library: docs/guides/library.md
       - Python functions: docs/guides/functions.md
@@ -68,6 +77,7 @@ nav:
       - HTTP API: docs/reference/api.md
       - OpenAPI: openapi.json
       - Errors: docs/reference/errors.md
+      - Scripting: docs/reference/scripting.md
       - Limits: docs/reference/limits.md
       - Changelog: CHANGELOG.md
   - Develop:

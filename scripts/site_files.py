@@ -8,6 +8,7 @@ from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
 
 from swarmlet.coordinator.api import openapi
 
@@ -25,8 +26,10 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     return Files([*theme, *own, api])
 
 
-def on_page_markdown(markdown: str, **_others: object) -> str:
-    """Add the empty line that MkDocs needs before a list, and GitHub does not."""
+def on_page_markdown(markdown: str, page: Page, **_others: object) -> str:
+    """Rank guides first in searches, and add the empty line that only MkDocs needs before a list."""
+    if page.file.src_uri.startswith(("docs/guides/", "docs/operate/", "docs/concepts/")):
+        page.meta["search"] = {"boost": 4}
     return re.sub(r"(?m)^([\w*].*)\n(?=- |1\. )", r"\1\n\n", markdown)
 
 
