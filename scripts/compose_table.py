@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import textwrap
 
 from swarmlet.manifests.compose.differences import Difference
 
@@ -15,7 +16,7 @@ def page(text: str) -> str:
     lines = [
         "Made from `swarmlet/manifests/compose/differences.py` by `make docs`. For every service:",
         "",
-        *(f"- {_marked(row.text)}." for row in Difference if not row.keys),
+        *(_item(_marked(row.text)) for row in Difference if not row.keys),
         "",
         "`deploy` warns once of each of these, with the line of the first place:",
         "",
@@ -23,7 +24,11 @@ def page(text: str) -> str:
         "|---|---|",
         *(f"| {_written(row)} | {_marked(row.text)} |" for row in Difference if row.keys),
     ]
-    return before + _HEAD + "\n".join(lines) + "\n" + rest[rest.index("\n## ") :]
+    return before + _HEAD + "\n".join(lines) + "\n" + "".join(rest.partition("\n## ")[1:])
+
+
+def _item(text: str) -> str:
+    return textwrap.fill(f"- {text}.", 110, subsequent_indent="  ", break_on_hyphens=False)
 
 
 def _written(row: Difference) -> str:

@@ -19,7 +19,7 @@ FILES = {
 } | {
     f"{page.name}-{number}": block
     for page in sorted(ROOT.glob("docs/**/*.md"))
-    for number, block in enumerate(re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL))
+    for number, block in enumerate(re.findall(r"```yaml[^\n]*\n(.*?)```", page.read_text(), re.DOTALL))
     if re.search("^workloads:", block, re.MULTILINE)
 }
 
