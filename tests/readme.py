@@ -1,4 +1,4 @@
-"""Reads the commands that the README and its guide to adding devices show, and compares output."""
+"""Reads the commands that the README shows, and compares output."""
 
 from __future__ import annotations
 
@@ -10,9 +10,8 @@ README = (ROOT / "README.md").read_text()
 
 
 def commands() -> list[str]:
-    """Return each line of the pages' blocks of shell, without its comment."""
-    text = README + (ROOT / "docs/guides/joining.md").read_text()
-    blocks = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
+    """Return each line of the README's blocks of shell, without its comment."""
+    blocks = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)
     lines = (line.split("#")[0].strip() for block in blocks for line in block.splitlines())
     return [line for line in lines if line]
 

@@ -14,15 +14,13 @@ import pytest
 import yaml
 
 from swarmlet import published
-from swarmlet.cli import cluster, node
 from swarmlet.cli.output import recipes
-from swarmlet.cli.parser import parse
 from swarmlet.client.connection import ACCESS
 from swarmlet.config import cluster_settings, node_settings
+from tests import manual
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
-BUILDERS = {"stratoswarm": cluster.build, "swarmlet": node.build}
 UNITS = ("swarmlet", "stratoswarm")
 #: For what makes virtual environments, which takes ten seconds of a processor that others may want, too.
 PATIENT = pytest.mark.timeout(300)
@@ -74,8 +72,7 @@ def commands(line: str) -> list[list[str]]:
 def takes(program: str, words: list[str]) -> None:
     if words == ["--help"]:
         return
-    args, _ = parse(BUILDERS[program](), words)
-    assert callable(args.run)
+    manual.check_command(program, words)
 
 
 def check_docker(words: list[str]) -> None:
@@ -122,7 +119,7 @@ CHECKS: dict[str, Callable[[list[str]], None]] = {
     "make": check_make,
     "sh": check_sh,
     "journalctl": check_journalctl,
-    **{name: lambda words, name=name: takes(name, words) for name in BUILDERS},  # type: ignore[misc]
+    **{name: lambda words, name=name: takes(name, words) for name in manual.PARSERS},  # type: ignore[misc]
 }
 #: Programs of the system whose words are not ours to check; the files they name are.
 OTHERS = {"curl", "pip", "prometheus", "python3", "scp", "sed", "swarmlet/bin/pip", "swarmlet/bin/swarmlet"}

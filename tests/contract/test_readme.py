@@ -1,26 +1,15 @@
-"""Every command the README shows exists and is taken as it is written."""
+"""The README's targets, links and figures exist; ``test_manual.py`` checks its other commands."""
 
 from __future__ import annotations
 
 import re
-import shlex
 
 import pytest
 
-from swarmlet.cli import cluster, node
-from swarmlet.cli.parser import parse
-from tests import readme
+from tests import manual, readme
 from tests.readme import README, ROOT
 
 LINES = [line.removeprefix("sudo ").removeprefix("dist/programs/") for line in readme.commands()]
-BUILDERS = {"stratoswarm": cluster.build, "swarmlet": node.build}
-
-
-@pytest.mark.parametrize("line", [line for line in LINES if line.split()[0] in BUILDERS])
-def test_a_shown_command_is_taken_as_it_is_written(line: str) -> None:
-    program, *words = shlex.split(line)
-    args, _ = parse(BUILDERS[program](), words)
-    assert callable(args.run)
 
 
 @pytest.mark.parametrize("line", [line for line in LINES if line.startswith("make ")])
@@ -30,7 +19,7 @@ def test_a_shown_make_target_exists_with_its_help_line(line: str) -> None:
 
 
 def test_every_shown_line_is_of_a_kind_that_is_tested() -> None:
-    assert {line.split()[0] for line in LINES} <= {"make", *BUILDERS}
+    assert {line.split()[0] for line in LINES} <= {"make", *manual.PARSERS}
 
 
 @pytest.mark.parametrize("link", sorted(set(re.findall(r"\]\((?!http)([^)#]+)\)", README))))

@@ -11,7 +11,7 @@ AREAS = {
     name: f"tests/{name}" if name in {"bench", "image"} else f"tests/integration/{name}"
     for name in (
         "journeys", "bench", "dashboard", "node", "coordinators", "upgrade", "data", "network", "image",
-        "compose", "containers", "commands", "joining", "kube", "python", "processes", "deploy",
+        "manual", "compose", "containers", "commands", "joining", "kube", "python", "processes", "deploy",
     )
 }  # fmt: skip
 CORE_PATHS = ("tests/budgets", "tests/native")

@@ -1,1 +1,1 @@
-"""The command line as people use it: ``up``, logins, the tutorial and error messages."""
+"""The command line as people use it: ``up``, logins and error messages."""
