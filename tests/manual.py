@@ -29,8 +29,8 @@ NOT_TYPED = {
 }
 #: What differs from run to run: times, identifiers, sizes and durations.
 _VARYING = re.compile(
-    r"\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)?|\d{8}T\d{6}Z|\b[0-9a-f]{12,}\b"
-    r"|\b\d[\d.]* ?([kMG]?B|m?s|m|h)\b"
+    r"\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)?|\d{8}T\d{6}Z|\b[0-9a-f]{8,}\b"
+    r"|\b\d[\d.]* ?([kMG]?B|m?s|[mhd])\b"
 )
 
 

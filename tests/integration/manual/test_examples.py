@@ -71,7 +71,7 @@ def provide_s3(reader: Reader) -> None:
     reader.join("nas")
     reader.type(manual.Step("nas", "swarmlet share backups=/srv/backups", ""))
     reader.stand_ins["s3:https://s3.example.com/home"] = estate.url
-    reader.stand_ins |= {f'{name}="..."': f'{name}="{value}"' for name, value in KEYS.items()}
+    reader.stand_ins |= {f"{name}=...": f'{name}="{value}"' for name, value in KEYS.items()}
 
 
 #: The guides that need something else than one node without Docker.
