@@ -66,7 +66,7 @@ def provide_ntfy(reader: Reader) -> None:
 
 def provide_s3(reader: Reader) -> None:
     estate = Estate(reader.home, reader.stack)
-    estate.start_s3()
+    reader.stack.callback(estate.start_s3().kill)  # it takes ten seconds to stop
     reader.engines["nas"] = estate.engine("nas")
     reader.join("nas")
     reader.type(manual.Step("nas", "swarmlet share backups=/srv/backups", ""))
