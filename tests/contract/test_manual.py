@@ -21,7 +21,7 @@ PAGES = sorted(
 )
 #: The pages whose prose is wrapped.
 WRAPPED = [
-    *(f"docs/{guide}.md" for guide in manual.GUIDES if guide != "guides/functions"),
+    *(f"docs/{guide}.md" for guide in manual.GUIDES),
     *("README.md", "SECURITY.md", "deploy/README.md", "deploy/prometheus/README.md"),
     *("docs/index.md", "docs/reference/scripting.md", "docs/develop/glossary.md"),
 ]
