@@ -30,6 +30,7 @@ def on_page_markdown(markdown: str, page: Page, **_others: object) -> str:
     """Rank guides first in searches, and add the empty line that only MkDocs needs before a list."""
     if page.file.src_uri.startswith(("docs/guides/", "docs/operate/", "docs/concepts/")):
         page.meta["search"] = {"boost": 4}
+    markdown = re.sub(r"(?m)^(\w+)\$ ", r"[\1]$ ", markdown)  # Pygments takes  desk$  for output
     return re.sub(r"(?m)^([\w*].*)\n(?=- |1\. )", r"\1\n\n", markdown)
 
 
