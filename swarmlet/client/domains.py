@@ -81,6 +81,10 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
             raise usage_error(detail, _without_certificates(node.name))
         _move(api, home, node.name, request, reporter)
     _deploy(api, request(node.name), reporter)
+    for name in ("behind", "private") if before and before.proxy else ():
+        given, earlier = getattr(options, name), getattr(before and before.proxy, name) or ()
+        if given and (dropped := [one for one in earlier if one not in given]):
+            reporter.warn(f"--{name} replaces the earlier list, so it no longer has {', '.join(dropped)}")
     return _served(api, reporter)
 
 
