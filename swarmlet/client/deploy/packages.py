@@ -45,16 +45,17 @@ class Installed(Protocol):
     def wheel_of(self, requirement: str) -> Path | None:
         """Return a wheel of the installed package that satisfies a requirement, if one can be made."""
 
-    def differs_from(self, wheel: Path) -> bool:
-        """Return whether a package of that name and version is installed, and has other files."""
+    def differs_from(self, wheel: Path, nodes: Sequence[Interpreter], *, is_locked: bool) -> bool:
+        """Return whether the installed package of that name and version has to take a wheel's place."""
 
 
 class _Choice(NamedTuple):
-    """What was chosen for a group of nodes; ``of_index`` has the wheels that no lock or path has named."""
+    """What was chosen for a group of nodes; ``wheels`` has those that the user has not named as files."""
 
     candidate: Candidate
     chosen: Chosen
-    of_index: Sequence[Path] = ()
+    wheels: Sequence[Path] = ()
+    of_lock: Collection[Path] = ()
 
 
 def packages(
@@ -160,22 +161,24 @@ def _own_wheels(
     """
     found: dict[str, Path] = {}
     sources = {one.name: one for one in asked.locked if one.source}
-    for lacking in {fault.lacking for _, (_, _, fault), _ in choices if fault and fault.lacking}:
+    for lacking in {fault.lacking for one in choices if (fault := one.chosen.fault) and fault.lacking}:
         if (name := normal_name(lacking)) not in replaced:
             wheel = installed.wheel_of(lacking) if installed else None
             if wheel is None and name in sources:
                 wheel = uv_locks.build(sources[name], uploads.temporary_folder())
             found |= {name: wheel} if wheel and not _unfit(wheel, choices) else {}
-    for other in {wheel.name: wheel for choice in choices for wheel in choice.of_index}.values():
+    nodes = [choice.candidate.interpreter for choice in choices]
+    for other, is_locked in ((wheel, wheel in one.of_lock) for one in choices for wheel in one.wheels):
         name, number, _ = wheel_files.name_of(other.name)
-        if installed is None or name in {*replaced, *found} or not installed.differs_from(other):
+        if installed is None or name in {*replaced, *found}:
+            continue
+        if not installed.differs_from(other, nodes, is_locked=is_locked):
             continue
         wheel = installed.wheel_of(name)
         if wheel is None or (unfit := _unfit(wheel, choices)):
             why = "it cannot be packed" if wheel is None else f"it is not compiled for {_whose(unfit[0])}"
-            detail = (
-                f"{name} {number} is installed here with other files than pip's index has for it, and {why}"
-            )
+            source = "the lock" if is_locked else "pip's index"
+            detail = f"{name} {number} is installed here with other files than {source} has for it, and {why}"
             hint = "name a wheel of it for the nodes in  requirements=[FILE],  or its index in  PIP_INDEX_URL"
             raise error(Code.NO_PACKAGES, detail=detail, hint=hint)
         found[name] = wheel
@@ -216,9 +219,7 @@ def _choose(
     files = tuple(uploads.add(look(file, file.name)) for file in wheels)
     named = "\n".join(asked.packages).replace("%2B", "+")
     chosen = Chosen(replace(nodes, abi=python.abi, platform=python.platform), files, fault)
-    return _Choice(
-        candidate, chosen, [one for one in wheels if one.parent == of_index and one.name not in named]
-    )
+    return _Choice(candidate, chosen, [one for one in wheels if one.name not in named], {*of_lock.iterdir()})
 
 
 def _download(

@@ -19,6 +19,8 @@ from swarmlet.client.environment.plugins import is_in_sites
 _CLIENT, _CLIENT_NEEDS = "swarmlet", "msgspec"
 #: The functions by which code asks for its plugins.
 ENTRY_POINTS: Final = frozenset({"entry_points", "iter_entry_points"})
+#: The functions that take the name of a module.
+BY_NAME: Final = frozenset({"__import__", "find_spec", "import_module"})
 _STANDARD: Final = Path(os.__file__).parent if hasattr(os, "__file__") else Path(sys.base_prefix)
 
 
@@ -196,9 +198,19 @@ def _parsed(source: bytes, package: str) -> tuple[list[_Named], set[str]]:
             named += (_Named(alias.name, id(node) in at_top) for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and (base := absolute(node.module or "", node.level, package)):
             named += (_Named(f"{base}.{alias.name}", id(node) in at_top) for alias in node.names)
+        elif isinstance(node, ast.Call):
+            named += _asked_by_name(node)
         elif isinstance(node, ast.Constant) and isinstance(node.value, str):
             texts.add(node.value)
     return named, texts if any(name.encode() in source for name in ENTRY_POINTS) else set()
+
+
+def _asked_by_name(call: ast.Call) -> list[_Named]:
+    """Return the module in a call such as ``find_spec("numba")``."""
+    match call.func, call.args:
+        case ast.Name(called) | ast.Attribute(_, called), [ast.Constant(str(name)), *_] if called in BY_NAME:
+            return [_Named(name, is_sure=False)]
+    return []
 
 
 def _on_path(top: str) -> list[Path]:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import base64
 import csv
+import email
 import functools
 import os
 import re
 import zipfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from importlib import metadata
 from pathlib import Path
 from typing import IO, Final, NamedTuple
@@ -26,6 +27,11 @@ _PACKAGERS: Final = frozenset({"conda", "debian", "rpm", "brew", "nix", "pacman"
 _COMPILED: Final = re.compile(r"\.(so|pyd|dylib|dll)(\.[\d.]+)?\Z")
 #: Modules that builds write, and so differ between two builds of the same source.
 _GENERATED: Final = re.compile(r"(\A|/)_*(\w*version\w*|\w*config\w*|distributor_init\w*|build\w*)_*\.py\Z")
+#: What the tool that repairs wheels for Windows adds to a module.
+_WINDOWS_PATCH: Final = re.compile(
+    rb'("""""" *)?# start delvewheel patch.*?# end delvewheel patch', re.DOTALL
+)
+_IDENTITY: Final = ("Summary", "Author", "Author-email")
 _PURE: Final = "py3-none-any"
 
 
@@ -59,6 +65,24 @@ class Files:
     def is_pure(self) -> bool:
         """Whether it came as a wheel for every platform, or only its description is installed."""
         return self.is_editable or (self.is_of_wheel and any(tag.endswith("-none-any") for tag in self.tags))
+
+    @property
+    def version(self) -> str:
+        """Its whole version."""
+        return self._found.version
+
+    @property
+    def is_built_here(self) -> bool:
+        """Whether it has the platform of a local build, which PyPI does not accept; piwheels has the rest."""
+        return any(tag.endswith(("-linux_x86_64", "-linux_aarch64")) for tag in self.tags)
+
+    def has_description_of(self, wheel: Path) -> bool:
+        """Return whether a wheel names the same authors and the same purpose."""
+        with zipfile.ZipFile(wheel) as archive:
+            names = (one for one in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", one))
+            theirs = email.message_from_string(b"".join(map(archive.read, names)).decode(errors="replace"))
+        own = self._found.metadata
+        return all(_words(own.get_all(key, [])) == _words(theirs.get_all(key, [])) for key in _IDENTITY)
 
     @functools.cached_property
     def _hashes(self) -> Mapping[str, str]:
@@ -153,11 +177,19 @@ class Files:
                 if not path.endswith(".py") or _GENERATED.search(path) or "/tests/" in path:
                     continue
                 file = Path(self._root, path)
-                if file.is_file() and file.read_bytes().splitlines() == archive.read(entry).splitlines():
+                if file.is_file() and _lines(file.read_bytes()) == _lines(archive.read(entry)):
                     same += 1
                 else:
                     different.append(path)
         return Likeness(same, tuple(different))
+
+
+def _lines(module: bytes) -> list[bytes]:
+    return [*filter(None, _WINDOWS_PATCH.sub(b"", module).splitlines())]
+
+
+def _words(values: Iterable[str]) -> list[str]:
+    return " ".join(values).split()
 
 
 @functools.lru_cache(maxsize=512)

@@ -7,7 +7,7 @@ pip's indexes, as nodes may need another build of it, and is compared with the i
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -15,6 +15,7 @@ from swarmlet.client.deploy import pip, wheel_files
 from swarmlet.client.environment import installed, package_cache
 from swarmlet.client.environment.installed_files import Files
 from swarmlet.client.uploads import Uploads
+from swarmlet.model.interpreter import Interpreter
 
 #: The local part of a version that only names the hardware of a build, as PyTorch's do.
 _HARDWARE: Final = re.compile(r"\+(cpu|cu\d+|rocm|xpu)")
@@ -32,9 +33,10 @@ class Split(NamedTuple):
 class OwnPackages:
     """The installed packages, as ``deploy/packages.py`` asks for them."""
 
-    def __init__(self, uploads: Uploads, warn: Callable[[str], None]) -> None:
+    def __init__(self, uploads: Uploads) -> None:
         self._uploads = uploads
-        self._warn = warn
+        #: Where nodes get another build than the installed one.
+        self.warnings: list[str] = []
         self._files: dict[str, Files | None] = {}
         self._verdicts: dict[str, bool] = {}
 
@@ -82,35 +84,50 @@ class OwnPackages:
         files.pack(wheel := self._uploads.temporary_folder() / name)
         return wheel
 
-    def differs_from(self, wheel: Path) -> bool:
-        """Return whether a package of that name and version is installed, and has other files."""
+    def differs_from(self, wheel: Path, nodes: Sequence[Interpreter], *, is_locked: bool) -> bool:
+        """Return whether the installed package of that name and version has to take a wheel's place."""
         if wheel.name not in self._verdicts:
-            name, version, _ = wheel_files.name_of(wheel.name)
-            pin = f"{name}=={version.partition('+')[0]}"
-            files = self._of(pin)
-            self._verdicts[wheel.name] = files is not None and self._differs(files, pin, wheel)
+            self._verdicts[wheel.name] = self._differs(wheel, nodes, is_locked=is_locked)
         return self._verdicts[wheel.name]
 
-    def _differs(self, files: Files, pin: str, wheel: Path) -> bool:
+    def _differs(self, wheel: Path, nodes: Sequence[Interpreter], *, is_locked: bool) -> bool:
         name, version, tags = wheel_files.name_of(wheel.name)
-        own = getattr(installed.satisfying(pin), "version", version)
-        is_other_build = own != version and bool(_HARDWARE.search(own))
-        if is_other_build:
-            self._warn(f"{name} is {own} here, and nodes get {version}; for that build, give pip its index")
+        pin = f"{name}=={version.partition('+')[0]}"
+        if (files := self._of(pin)) is None:
+            return False
+        is_other_build = files.version != version and bool(_HARDWARE.search(files.version))
+        if is_other_build and not is_locked:
+            self.warnings.append(
+                f"{name} is {files.version} here, and nodes get {version}; for that build, give pip its index"
+            )
         if is_other_build or not files.is_of_wheel:
             same, different = files.likeness(wheel)
-            return len(different) > same
+            return not is_locked and len(different) > same
         if files.is_pure or tags & files.tags:
             return not files.is_exactly(wheel)
-        here = pip.download_for_here(pin, self._uploads.temporary_folder())
-        if here is not None and wheel_files.name_of(here.name).tags & files.tags:
-            return not files.is_exactly(here)
-        if files.is_direct or own != version or files.likeness(wheel).different:
+        # Compiled files of two builds cannot be compared, so nodes get this build wherever they all can.
+        if files.tags and all(wheel_files.fits(files.file_name(), node) for node in nodes):
             return True
-        self._warn(
-            f"{name} was built for this machine; nodes get the wheel of {version}, whose Python files match"
+        return not is_locked and not self._is_same_release(files, pin, wheel)
+
+    def _is_same_release(self, files: Files, pin: str, wheel: Path) -> bool:
+        """Return whether a wheel is the installed package for another platform; warn if that is uncertain."""
+        name, version, _ = wheel_files.name_of(wheel.name)
+        same, different = files.likeness(wheel)
+        if files.version != version or len(different) > same or not files.has_description_of(wheel):
+            return False
+        here = None if files.is_built_here else pip.download_for_here(pin, self._uploads.temporary_folder())
+        if here is not None and wheel_files.name_of(here.name).tags & files.tags:
+            if (is_published := files.is_exactly(here)) and different:
+                self.warnings.append(f"nodes get {wheel.name}, whose {different[0]} differs from yours")
+            return is_published
+        if files.is_direct or different or not same:
+            return False
+        self.warnings.append(
+            f"your build of {name} does not fit all nodes, so they get {wheel.name} from pip's index. Its"
+            " Python files match yours, but its compiled code cannot be compared"
         )
-        return False
+        return True
 
     def _of(self, requirement: str) -> Files | None:
         if requirement not in self._files:

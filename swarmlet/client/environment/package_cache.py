@@ -24,10 +24,11 @@ _MOST: Final = 1000
 
 
 class Choice(msgspec.Struct, frozen=True):
-    """The packages for all nodes, and the top-level modules in them."""
+    """The packages for all nodes, the top-level modules in them, and the warnings that each run repeats."""
 
     bundles: tuple[PackagesRequest, ...]
     modules: frozenset[str]
+    warnings: tuple[str, ...] = ()
 
 
 def key_of(*inputs: object) -> str:

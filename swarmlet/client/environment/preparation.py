@@ -215,10 +215,12 @@ def _with_own(api: Api, asked: Requirements, nodes: Sequence[InterpreterView], r
     """Return the uploaded packages, with the pure ones that are packed here."""
     from swarmlet.client.environment.own_packages import OwnPackages  # noqa: PLC0415 - as above
 
-    own = OwnPackages(Uploads("."), reporter.warn)
+    own = OwnPackages(Uploads("."))
     is_same = asked.python_version == VERSION
     for_pip, wheels = own.split(asked.packages, is_locked=bool(asked.locked), is_same_python=is_same)
     choice = _chosen(api, asked._replace(packages=for_pip), nodes, reporter, own)
+    for warning in choice.warnings:
+        reporter.warn(warning)
     packed = [look(wheel, wheel.name) for wheel in wheels]
     for file in packed:
         bring(api, file)
@@ -258,7 +260,9 @@ def _chosen(
     uploads = Uploads(".")
     bundles = for_nodes(nodes, asked, uploads, reporter.say, own)
     uploads.bring(api)
-    choice = Choice(bundles, frozenset(modules_of(bundles, uploads)))
+    choice = Choice(
+        bundles, frozenset(modules_of(bundles, uploads)), tuple(dict.fromkeys(own.warnings if own else ()))
+    )
     if is_fixed:
         package_cache.store(key, choice)
     return choice

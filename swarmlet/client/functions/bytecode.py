@@ -61,6 +61,11 @@ def _imports_of(code: CodeType, package: str) -> tuple[tuple[str, bool], ...]:
                 found.append((module, is_optional))
             elif step.opname == "IMPORT_FROM":
                 found.append((f"{module}.{step.argval}", is_optional))
+            elif step.opname == "LOAD_CONST" and isinstance(step.argval, str):
+                called = (
+                    one.argval for one in steps[max(0, number - 2) : number] if isinstance(one.argval, str)
+                )
+                found += [(step.argval, True)] if imports.BY_NAME.intersection(called) else []
     return tuple(found)
 
 

@@ -33,7 +33,7 @@ def each(
     Raises:
         SwarmletError: The function cannot be sent, or no node fits.
     """
-    began, session = time.monotonic(), Session(options)
+    began, session = time.monotonic(), Session(options, keeps_zone=True)
     function = function_of(work, session.notes)
     environment = environment_of(function.modules, options.requirements, pools.reporter)
     prepared = worker_request(pools.api, options, environment, Mode.DAEMON, pools.reporter)

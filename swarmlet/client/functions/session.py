@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import itertools
 import logging
+import os
 import sys
+from pathlib import Path
 
 from swarmlet.client.environment.preparation import main_file
 from swarmlet.client.functions.options import WorkerOptions
@@ -13,6 +15,7 @@ from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker.surroundings import Surroundings
 
 _NUMBERS = itertools.count()
+_MOST_ZONE_BYTES = 100_000
 
 
 class Session:
@@ -25,15 +28,17 @@ class Session:
         is_open: Whether more calls may come.
     """
 
-    def __init__(self, options: WorkerOptions) -> None:
+    def __init__(self, options: WorkerOptions, *, keeps_zone: bool = False) -> None:
+        """With ``keeps_zone`` its calls have the time zones of their nodes."""
         self.number = next(_NUMBERS)
         self.notes = Notes(options.is_executor, options.assigned, options.places)
         self.notes.originals.update(options.initializer.originals if options.initializer else {})
-        self.surroundings = _surroundings(options.places)
+        zone = ("", b"") if keeps_zone else _time_zone()
+        self.surroundings = _surroundings(options.places, *zone)
         self.is_open = True
 
 
-def _surroundings(places: Places) -> Surroundings:
+def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
     script = main_file()
     handlers, known = logging.root.handlers, [*logging.root.manager.loggerDict.items()]
     levels = {name: one.level for name, one in known if isinstance(one, logging.Logger) and one.level}
@@ -44,4 +49,17 @@ def _surroundings(places: Places) -> Surroundings:
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",
         log_levels={"": logging.root.level, **levels},
+        time_zone=zone,
+        zone_file=zone_file.hex(),
     )
+
+
+def _time_zone() -> tuple[str, bytes]:
+    """Return the value of ``TZ`` for this program's time zone, and its file. Windows has neither."""
+    given = os.environ.get("TZ", "").removeprefix(":")
+    path = Path("/usr/share/zoneinfo", given or "/etc/localtime")
+    try:
+        with path.open("rb") as file:
+            return os.path.realpath(path).rpartition("/zoneinfo/")[2], file.read(_MOST_ZONE_BYTES)
+    except OSError:
+        return given, b""  # a rule such as EST5EDT

@@ -237,6 +237,70 @@ def test_a_fork_for_another_machine_is_refused_by_name(tmp_path: Path, index: Pa
     assert (done.stdout, "SWL-406: fast 1.0 is installed here with other files" in done.stderr) == ("", True)
 
 
+def compiled_only(folder: Path, who: str, tag: str, more: str = "") -> Path:
+    """Return a wheel of ``fast`` whose answer is in a file that is not Python."""
+    info, path = "fast-1.0.dist-info", folder / f"fast-1.0-{tag}.whl"
+    with zipfile.ZipFile(wheel(folder, "fast", "", tag=tag, more=more)) as archive:
+        files = {name: archive.read(name).decode() for name in archive.namelist()}
+    files["fast/__init__.py"] = "import pathlib; WHO = pathlib.Path(*__path__, 'lib.so').read_text()"
+    files |= {"fast/lib.so": who, f"{info}/RECORD": files[f"{info}/RECORD"] + "fast/lib.so,,\n"}
+    with zipfile.ZipFile(path, "w") as archive:
+        for name, text in files.items():
+            archive.writestr(name, text)
+    return path
+
+
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_a_private_build_runs_though_only_its_compiled_code_differs(
+    tmp_path: Path, index: Path, is_locked: bool
+) -> None:
+    local = NATIVE.rpartition("-")[0] + f"-linux_{os.uname().machine}"
+    compiled_only(tmp_path / "own", "private", local)
+    compiled_only(index, "public", NATIVE)
+    if is_locked:
+        write(tmp_path, {"pyproject.toml": '[project]\nname = "p"\nversion = "1"\ndependencies = ["fast"]'})
+        uv(tmp_path, "lock", "--no-index", "-f", index)
+    write(tmp_path, {"main.py": asking("fast")})
+    assert "private" in same_output(tmp_path, installed(tmp_path, "-f", tmp_path / "own", "fast"))
+
+
+def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in_every_run(
+    tmp_path: Path, index: Path
+) -> None:
+    compiled_only(tmp_path / "own", "private", NATIVE)
+    python = installed(tmp_path, "-f", tmp_path / "own", "--link-mode=copy", "fast")
+    (tags,) = tmp_path.glob(".venv/lib/*/*/fast-1.0.dist-info/WHEEL")
+    tags.write_text(tags.read_text().replace(NATIVE, "cp311-abi3-macosx_11_0_arm64"))
+    write(tmp_path, {"main.py": asking("fast")})
+    compiled_only(index, "public", NATIVE, "Summary: something else\n")
+    assert "SWL-406: fast 1.0 is installed here with other files" in run(tmp_path, "nodes", python).stderr
+    compiled_only(index, "public", NATIVE)
+    for _ in range(2):
+        assert "its compiled code cannot be compared" in run(tmp_path, "nodes", python).stderr
+
+
+BY_NAME = """
+import datetime, importlib.util, own, time
+from ways import WAY, mapped
+def ask(stamp):
+    return str(datetime.datetime.fromtimestamp(stamp)), bool(importlib.util.find_spec("first")), own.HAS
+print(mapped(ask, [0, 1_750_000_000]))
+assert WAY == "here" or mapped(lambda _: time.tzname[0], [0], env={"TZ": "ABC3"}) == ["ABC"]
+"""
+
+
+@pytest.mark.parametrize("zone", ["Europe/Berlin", "CET-1CEST,M3.5.0,M10.5.0/3", "a file"])
+def test_the_time_zone_and_packages_that_are_asked_for_by_name_come_along(
+    tmp_path: Path, zone: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = shutil.copy("/usr/share/zoneinfo/Europe/Berlin", tmp_path)
+    monkeypatch.setenv("TZ", file if zone == "a file" else zone)
+    own = "from importlib.util import find_spec\nHAS = bool(find_spec('second'))"
+    write(tmp_path, {"main.py": BY_NAME, "own.py": own})
+    python = installed(tmp_path, *(wheel(tmp_path / "wheels", name, "") for name in ("first", "second")))
+    assert "01:00:00', True, True" in same_output(tmp_path, python)
+
+
 def test_a_package_of_conda_gets_the_wheel_of_its_version(tmp_path: Path, index: Path) -> None:
     python = installed(tmp_path, wheel(tmp_path / "conda", "boost", "the same"))
     next(tmp_path.glob(".venv/lib/*/*/boost-1.0.dist-info/INSTALLER")).write_text("conda")

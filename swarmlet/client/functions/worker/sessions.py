@@ -97,6 +97,7 @@ def serve(connection: socket.socket) -> None:
         for number in processes.keys() - {request["number"], *request["others"]}:
             processes.pop(number).end()
         if request["number"] not in processes:
+            surroundings.use_zone(request["surroundings"])  # first, since libraries read it at their import
             _import(libraries)
             processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request))  # noqa: B023
         outcome = processes[request["number"]].turn()
