@@ -103,7 +103,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
         for node, trees in on_nodes.items():
             await target.send(node, plan.name, trees)
     await target.wait_for_check()
-    target.say(f"{summary.file} is whole")
+    target.say(f"{summary.file} is intact")
     if options.dry_run:
         return restored
     return restored._replace(changes=await target.finish(replace(request, nodes=plan.nodes), images))

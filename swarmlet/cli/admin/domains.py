@@ -136,7 +136,7 @@ def _tell(listed: DomainList, render: Renderer) -> None:
     if proxy is None:
         render.say("domains are off; next: stratoswarm domains on")
     elif proxy.state is DomainState.SERVED and not proxy.why:
-        render.say(f"{proxy.node} serves them at its ports 80 and 443 ({few(proxy.addresses, 3)})")
+        render.say(f"{proxy.node} serves the domains on ports 80 and 443 ({few(proxy.addresses, 3)})")
     else:
         render.warn(proxy.why)
     if proxy is not None and not listed.items:

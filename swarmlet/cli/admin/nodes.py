@@ -242,7 +242,10 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     render.say(f"removed {node.name}; the cluster refuses its certificate from now on")
     if node.profile.volumes:
         names = ", ".join(f"{volume.name} of {volume.workload}" for volume in node.profile.volumes[:5])
-        render.warn(f"volumes stay on its disk ({names}); if it joins again, the same workloads reuse them")
+        render.warn(
+            f"volumes stay on its disk ({names}); if it joins again, "
+            f"workloads that have no newer data elsewhere reuse them"
+        )
     if args.block:
         render.say(
             f"its hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"

@@ -25,6 +25,8 @@ from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
 
 if TYPE_CHECKING:
+    from importlib.metadata import Distribution
+
     from swarmlet.client.environment.own_packages import OwnPackages
 
 #: Pickled functions run only on the minor version that made them.
@@ -88,28 +90,25 @@ def environment_of(
     source = requirement_sources.chosen(
         requirements, main_file(), needed.installed, reporter.warn, needed.missing
     )
-    if editable := _editable_modules(source.requirements) - needed.own.keys():
+    distributions, stamps = _installed(source.requirements)
+    if editable := _editable_modules(distributions) - needed.own.keys():
         needed = imports.resolve([*modules, *editable])._replace(sure=needed.sure)
     files = (*own_files.packed(needed.own, reporter.warn), *own_files.described(needed.descriptions))
-    return Environment(*source, files, needed.sure, _stamps(source.requirements))
+    return Environment(*source, files, needed.sure, stamps)
 
 
-def _stamps(requirements: Sequence[str]) -> dict[str, str]:
+def _installed(requirements: Sequence[str]) -> tuple[list[Distribution], dict[str, str]]:
+    """Return the installed distributions that satisfy some requirements, and their stamps."""
     if not requirements:
-        return {}
+        return [], {}
     from swarmlet.client.environment import installed, installed_files  # noqa: PLC0415 - only packages need it
 
-    found = {line: installed.satisfying(line) for line in requirements}
-    return {line: installed_files.Files(one).stamp() for line, one in found.items() if one is not None}
+    found = {line: one for line in requirements if (one := installed.satisfying(line)) is not None}
+    return [*found.values()], {line: installed_files.Files(one).stamp() for line, one in found.items()}
 
 
-def _editable_modules(requirements: Sequence[str]) -> set[str]:
-    """Return the top-level modules of the editable installs among some requirements."""
-    if not requirements:
-        return set()
-    from swarmlet.client.environment import installed  # noqa: PLC0415 - only packages need it
-
-    found = filter(None, map(installed.satisfying, requirements))
+def _editable_modules(found: Iterable[Distribution]) -> set[str]:
+    """Return the top-level modules of the editable installs among some distributions."""
     names = (name for one in found if plugins.is_editable(one) for name in plugins.top_modules(one))
     return {name for name in names if imports.is_here(name)}
 

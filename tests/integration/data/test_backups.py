@@ -146,7 +146,7 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     assert f"name one of {kept[1].name}" in refused
     (folder / "diary").unlink()
     restored = world.stratoswarm("volume", "restore", "shop", "--folder", "backups", "--replace")
-    assert (restored.returncode, f"{kept[1].name} is whole" in restored.stderr) == (0, True)
+    assert (restored.returncode, f"{kept[1].name} is intact" in restored.stderr) == (0, True)
     assert "0 of 1 run" not in restored.stderr.splitlines()[-1]
     says(world, "db", "found a sesame hello")
 

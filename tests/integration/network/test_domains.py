@@ -294,5 +294,5 @@ def test_the_proxy_leaves_a_node_that_is_gone_only_without_its_certificates(clus
     cluster.gate.kill()
     cluster.wait_state("gate", "down")
     assert "far --leave-volumes" in cluster.stratoswarm("domains", "on", "far").stderr
-    assert "far serves them" in cluster.stratoswarm("domains", "on", "far", "--leave-volumes").stderr
+    assert "far serves the domains" in cluster.stratoswarm("domains", "on", "far", "--leave-volumes").stderr
     assert cluster.stratoswarm_ok("domains", "root") != root

@@ -37,7 +37,7 @@ def read_env_file(path: str, warn: Callable[[str], None] = lambda _text: None) -
         name for name, value in variables.items() if literal.get(name, value).strip() != value.strip()
     ]:
         warn(
-            f"{path} sets {few(names, 5)} without quotation marks and comments, as Compose reads the file;"
+            f"{path}: quotation marks and comments are removed from {few(names, 5)}, as Compose does;"
             " docker run would keep them"
         )
     return variables

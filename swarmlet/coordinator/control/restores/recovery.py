@@ -132,7 +132,7 @@ class _Recovery:
         """Return the backups in all folders that have got some, the newest first."""
         context, cluster, found = self.context, self.context.services.cluster, list[_Found]()
         folders = await context.reader.read(backup_records.folders) | scheduled_folders(cluster)
-        job.report("looks for backups")
+        job.report("looking for backups")
         for folder in sorted({*folders, self.request.folder} - {""}):
             for lender in lenders_of(cluster, folder, ""):
                 try:
