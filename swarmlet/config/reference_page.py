@@ -78,8 +78,8 @@ _PLACES = """\
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
 | 80, 443 | TCP | the agent on the node of the proxy: visitors of [domains](../concepts/domains.md#the-proxy) | after `stratoswarm domains on` |
 | one that you choose | TCP | the agent: [other nodes](../concepts/names.md#direct-connections), by TLS | with `SWARM_DIRECT_PORT`, once a workload there uses service names |
-| published ones | TCP, UDP | the agent: [clients of its replicas](../concepts/ports.md#on-the-node-too) | with the permission `ports` |
-| free ones | TCP | the agent on loopback: [the names of processes](../concepts/names.md#processes) | while such a process runs |
+| published ones | TCP, UDP | the agent: [clients of its replicas](../concepts/ports.md#open-the-port-on-the-node-too) | with the permission `ports` |
+| free ones | TCP | the agent on loopback: [the names of processes](../concepts/names.md#connect-from-a-process) | while such a process runs |
 
 If a default port is taken, the program uses a free one and logs it. A port that you chose must be free (`SWL-304`).
 The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
@@ -188,7 +188,7 @@ Root in a container may change file owners, switch users, kill processes, listen
 |---|---|
 | `host-network` | use the host's network (`network: host`), as home automation needs to find devices. It reaches every port of the node, also those that listen on 127.0.0.1 alone |
 | `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
-| `ports` | have its published ports [open on the node too](../concepts/ports.md#on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#what-a-program-sees-of-its-visitor) |
+| `ports` | have its published ports [open on the node too](../concepts/ports.md#open-the-port-on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#client-addresses) |
 
 **Files**: a container may write wherever its user has permission, and to `/tmp`. These files are on disk, are deleted with the container, and count towards `SWARM_MAX_STORAGE_GB`; a container that writes more is stopped.
 `/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory. A container that may not start as root also owns the directories below `/var` and in its working directory that the image leaves empty.
@@ -206,7 +206,7 @@ If a container fails for lack of permissions, `stratoswarm ps` suggests a fix.
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
 for a container the constraint `arch` means the engine's architecture. `swarmlet doctor` reports such a system.
 
-**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#images-without-a-registry). The node pulls other missing images from their registries. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#use-images-without-a-registry). The node pulls other missing images from their registries. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
 If the registry does not have the image or refuses it, the workload fails at once.
 
 With Podman install `catatonit` too: without it a program may ignore a stop. Containers keep running while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows their logs from that time.

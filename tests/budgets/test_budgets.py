@@ -165,12 +165,14 @@ def test_the_budget_of_a_task_tells_the_release_whose_tasks_were_slow(tmp_path: 
 
 
 def test_a_task_costs_the_coordinator_no_more_when_many_others_wait(scene: Scene) -> None:
-    scene.agent.take(), scene.coordinator.take()
-    path = start_tasks(scene, 500, 20)
-    counts = scene.coordinator.take().each(scene.agent.counter.seen("execve"))
-    scene.admin.change(WorkloadView, "POST", f"{path}/stop")
-    until_ended(scene, path)
-    check({"a task of a batch, on the coordinator": counts})
+    tries = []
+    for _ in range(2):  # every five minutes the coordinator opens its file of measurements
+        scene.agent.take(), scene.coordinator.take()
+        path = start_tasks(scene, 500, 20)
+        tries.append(scene.coordinator.take().each(scene.agent.counter.seen("execve")))
+        scene.admin.change(WorkloadView, "POST", f"{path}/stop")
+        until_ended(scene, path)
+    check({"a task of a batch, on the coordinator": least(tries)})
 
 
 def test_ps_keeps_its_budget(scene: Scene) -> None:

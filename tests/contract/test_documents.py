@@ -22,8 +22,7 @@ def test_generated_documents_are_current() -> None:
 def anchors(page: Path) -> set[str]:
     """Return the names by which links reach the headings of a page."""
     titles = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
-    aliases = {*re.findall(r'<a id="([^"]+)">', page.read_text())}
-    return aliases | {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
 
 
 def test_every_link_between_pages_leads_to_a_heading() -> None:
