@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from swarmlet.clock import spoken
+from swarmlet.coordinator.feasibility.facts import demand_of
+from swarmlet.coordinator.feasibility.filters import barred, unmet
 from swarmlet.coordinator.state.backup_folders import backup_node_state
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
@@ -55,16 +57,29 @@ def with_data_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
 
 
 def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
-    """Return the applications that have their data on a node, or are pinned to it."""
+    """Return the applications that have their data on a node, are pinned to it, or fit no other."""
     found = {one.application.name: one for one in with_data_on(cluster, node)}
     pinned = (
         row
         for row in cluster.workloads.values()
-        if row.spec.mode is not Mode.DAEMON and is_pinned_to(row.spec, node) and not is_over(cluster, row)
+        if row.spec.mode is not Mode.DAEMON and not is_over(cluster, row)
+        if is_pinned_to(row.spec, node) or _is_stranded(cluster, row, node)
         if row.spec.app or not is_offsite(row.spec)
     )
     without_data = {app.name: AppOnNode(app, {}) for app in _applications(cluster, pinned)}
     return [one for _, one in sorted((without_data | found).items())]
+
+
+def _is_stranded(cluster: ClusterState, row: WorkloadRecord, node: NodeRecord) -> bool:
+    """Return whether a workload was last on a node, and no other has its folders, devices or labels."""
+    if row.stopping or all(one.node_uid != node.node_uid for one in cluster.latest(row.workload_id).values()):
+        return False
+    demand = demand_of(row.spec)
+    others = (
+        one for one in cluster.nodes.values() if one.state in HEARD_OF and not unmet(demand.constraints, one)
+    )
+    members = filter(None, (cluster.groups.find(one.node_uid) for one in others))
+    return all(barred(demand, group.facts) for _, group in members)
 
 
 def _applications(cluster: ClusterState, rows: Iterator[WorkloadRecord]) -> list[Application]:

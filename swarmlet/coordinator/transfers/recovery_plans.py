@@ -73,6 +73,7 @@ def _moving(app: AppOnNode, lost: NodeRecord) -> dict[tuple[str, int], WorkloadS
     specs = [spec for spec in app.specs if spec.mode is not Mode.DAEMON]
     keys = [volume.key[:2] for volume in app.volumes.values()]
     keys += ((spec.name, 0) for spec in specs if is_pinned_to(spec, lost))
+    keys = keys or [(spec.name, 0) for spec in specs]  # it needs a folder, a device or a label of that node
     return {member: spec for key in keys for member, spec in group_of(specs, key).items()}
 
 

@@ -167,6 +167,21 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert swarm.recover("nas") == ()
 
 
+def test_an_app_that_fits_no_other_node_is_named_by_the_recovery_and_by_why(
+    world: World, nas: Running
+) -> None:
+    world.stratoswarm_ok("nodes", "label", "nas", "tuner=yes")
+    bound = service("nas", data=False) | {"constraints": ["label.tuner==yes"]}
+    deploy(world, "cinema", player=bound, guide=bound)
+    deploy(world, "clock", tick=service("nas", data=False))
+    lose(world, nas)
+    done = world.stratoswarm("nodes", "recover", "nas", "--yes")
+    assert ("not recovered: cinema" in done.stderr, "tuner" in done.stdout) == (True, True), done
+    assert node_of(world, "tick") == ["mini"]
+    said = world.stratoswarm_ok("why", "cinema")
+    assert ("player is " in said, "guide is " in said) == (True, True)
+
+
 def test_a_recovered_app_that_crashes_is_not_rolled_back_to_its_lost_node(world: World, nas: Running) -> None:
     script = "[ $SWARM_NODE_NAME = nas ] && exec sleep 600; sleep 1; exit 1"
     web = service("nas", data=False) | {"command": ["sh", "-c", script]}

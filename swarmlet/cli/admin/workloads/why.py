@@ -14,10 +14,11 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.ports import about_addresses, about_domain
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
-from swarmlet.errors import Exit, SwarmletError
+from swarmlet.errors import Exit, NotFoundError, SwarmletError, UsageError
 from swarmlet.model.brief_views import shown_state
 from swarmlet.model.engines import untested
 from swarmlet.model.names import few
+from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import on_nodes
 from swarmlet.model.views import NetworkView, PlacementView, ScoreView, WorkloadView
 
@@ -30,7 +31,7 @@ _NAMED = 4
 def add_why(parser: Parser) -> None:
     """Add the options of ``why``."""
     add_common(parser)
-    parser.add_argument("workload", help="name, id or an unambiguous prefix")
+    parser.add_argument("workload", help="an app, or the name, id or prefix of a workload")
     parser.add_argument(
         "replica", nargs="?", type=whole, help="the number of a replica (default: all replicas)"
     )
@@ -70,7 +71,26 @@ def about_network(network: NetworkView) -> Iterator[str]:
 
 def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print why each replica is on its node, and why the others wait."""
-    item = api.workloads.get(args.workload)
+    for number, item in enumerate(_named(args.workload, api)):
+        if number:
+            render.out("")
+        _explain(item, args, api, render)
+    return Exit.DONE
+
+
+def _named(name: str, api: Api) -> list[WorkloadView]:
+    """Return the workload with a name, or else the workloads of the app with that name."""
+    try:
+        return [api.workloads.get(name)]
+    except (NotFoundError, UsageError):
+        items = sorted(api.workloads.list(ended=True).items, key=lambda item: item.created_ms)
+        newest = {item.spec.name: item for item in items if name and item.spec.app == name}
+        if not (own := [item for item in newest.values() if not (item.dropped or item.spec.one_off)]):
+            raise
+        return [api.workloads.get(item.workload_id) for item in own]
+
+
+def _explain(item: WorkloadView, args: argparse.Namespace, api: Api, render: Renderer) -> None:
     _show_state(item, render)
     if item.update is not None and item.update.failed is not None:
         render.out(why_taken_back(item.name, item.update))
@@ -94,9 +114,9 @@ def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     words += ["points"] if any(decision.scores for decision in shown) else []
     words += ["VERSION"] if item.update is not None and item.update.failed is not None else []
     legends.explain(render, words)
-    if item.remedy:
-        render.advise("next: ", item.remedy)
-    return Exit.DONE
+    has_failed = item.condition or item.state is WorkloadState.FAILED
+    if item.remedy or has_failed:
+        render.advise("next: ", item.remedy or f"stratoswarm logs {item.name}")
 
 
 def _print_untested(api: Api, render: Renderer, decisions: Iterable[PlacementView]) -> None:

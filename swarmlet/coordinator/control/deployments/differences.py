@@ -199,6 +199,8 @@ def _pushed(before: WorkloadSpec, after: WorkloadSpec) -> str:
 def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
     old, new = before.pulled or Pulled(), after.pulled or Pulled()
     image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
+    if image and not old.digest:  # it may be the image that ran before
+        image = f"{after.image} is pinned to its digest"
     times = f"pulls at {new.every} ({new.timezone})" if new.every else "no longer pulls automatically"
     is_same = (old.every, old.timezone) == (new.every, new.timezone)
     steps = (f"{name} points to a new image" for name in new.steps if old.steps.get(name) != new.steps[name])
