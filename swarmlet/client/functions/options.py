@@ -90,7 +90,7 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
     if workers is not None and workers > MOST_WORKERS:
         raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
     notes = Notes(assigned=assigned_by(initializer), places=places_of(fields.get("files")))
-    first = None if initializer is None else function_of(initializer, notes, "the initializer")
+    first = None if initializer is None else function_of(initializer, notes, is_initializer=True)
     return WorkerOptions(
         workers,
         first,

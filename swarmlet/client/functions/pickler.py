@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import enum
 import functools
+import itertools
 import marshal
 import operator
 import os
 import sys
 import typing
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
@@ -25,7 +26,7 @@ import cloudpickle
 from swarmlet.client.environment import plugins
 from swarmlet.client.functions import bytecode, registries
 from swarmlet.client.functions.pieces import Writer
-from swarmlet.client.functions.places import Places
+from swarmlet.client.functions.places import Places, parts_of
 from swarmlet.client.functions.worker import definitions, wire
 from swarmlet.client.functions.worker.definitions import MAIN
 from swarmlet.client.log_reporter import logger
@@ -44,6 +45,9 @@ _SMALL_BYTES: Final = 10**6
 #: What the new member of an enumeration has already.
 _OF_MEMBERS: Final = frozenset({"__objclass__", "_name_", "_sort_order_", "_value_", "_inverted_"})
 
+#: The objects of a pickle by their ids, each with its number there.
+Seen = Mapping[int, tuple[int, object]]
+
 
 @dataclass
 class Notes:
@@ -53,7 +57,9 @@ class Notes:
         has_versions: Whether workers take what the program changes during the session, as for an executor.
         assigned: The globals that the initializer assigns.
         places: The paths of this machine that workers have.
-        warned: Gets the globals that name another path of it.
+        of_initializer: The objects that workers get with the initializer.
+        warned: Gets the variables that name a path which workers lack.
+        inputs: Counts the inputs.
         modules: Gets the modules that the pickles refer to, or that their code imports.
         registered: What the script has registered in its modules, for each set of needed modules.
         originals: Gets the functions, classes and namespaces that travel, by their tokens.
@@ -62,7 +68,9 @@ class Notes:
     has_versions: bool = False
     assigned: bytecode.Assigned = bytecode.Assigned()  # noqa: RUF009 - it cannot change
     places: Places = Places()  # noqa: RUF009 - likewise
+    of_initializer: Seen = field(default_factory=dict)
     warned: set[str] = field(default_factory=set)
+    inputs: Iterator[int] = field(default_factory=itertools.count)
     modules: set[str] = field(default_factory=set)
     registered: dict[frozenset[str], list[registries.Registered]] = field(default_factory=dict)
     originals: dict[Hashable, object] = field(default_factory=dict)
@@ -122,6 +130,7 @@ class Pickler(_Values):
     def __init__(self, file: Writer, notes: Notes) -> None:
         super().__init__(file)
         self._notes = notes
+        self._versions: dict[int, tuple[bytes, object]] = {}
 
     def reducer_override(self, value: Any) -> Any:
         """Note the modules of a value, and return how it is rebuilt."""
@@ -154,13 +163,10 @@ class Pickler(_Values):
 
     def _as_path(self, name: str, value: object) -> object:
         """Return a global for a worker, and warn if it is a path of this machine that stays here."""
-        if not (isinstance(value, Path) or (type(value) is str and os.path.isabs(value))):  # noqa: PTH117 - any text
-            return value
-        if self._notes.places.is_left_behind(PurePath(value)) and name not in self._notes.warned:
-            self._notes.warned.add(name)
-            logger.warning("%s is %s, which the nodes lack: name what they need in  files=[...]", name, value)
-        moved = self._moved(PurePath(value)) if isinstance(value, str) else None
-        return value if moved is None else _Call(str, (moved,))
+        if type(value) is str and os.path.isabs(value) and (moved := self._moved(PurePath(value))):  # noqa: PTH117 - any text
+            return _Call(str, (moved,))
+        warn_of_paths(name, value, self._notes)
+        return value
 
     def _need(self, module: str) -> None:
         if module not in {"", __name__, definitions.__name__} and module.partition(".")[0] != "cloudpickle":
@@ -174,6 +180,7 @@ class Pickler(_Values):
             arguments = (arguments[0], self._namespace(value, arguments[1]), *arguments[2:])
             variables, state[1]["__globals__"] = self._variables(value, state[1]["__globals__"]), {}
             token = (id(value), hash(value.__code__))
+        warn_of_paths(value.__name__, parts_of(value), self._notes)
         version = b""
         if isinstance(value, type) or is_importable(value):  # other functions are values, as closures are
             self._notes.originals[token] = value
@@ -220,9 +227,36 @@ class Pickler(_Values):
     def _version(self, value: object) -> bytes:
         if not self._notes.has_versions:
             return b""
-        digest = sha256()
-        _Versions(SimpleNamespace(write=lambda data: digest.update(_raw(data)))).dump(value)
-        return digest.digest()[: wire.NAME_BYTES]
+        if id(value) not in self._versions:
+            digest = sha256()
+            _Versions(SimpleNamespace(write=lambda data: digest.update(_raw(data)))).dump(value)
+            self._versions[id(value)] = digest.digest()[: wire.NAME_BYTES], value  # keeps its id taken
+        return self._versions[id(value)][0]
+
+
+class _Carried(_Versions):
+    """Pickles the data of a callable, without the defaults of the script's functions."""
+
+    def reducer_override(self, value: Any) -> Any:
+        """Return how a value is rebuilt."""
+        is_named = isinstance(value, FunctionType) and registries.is_of_script(value) and is_importable(value)
+        return (int, ()) if is_named else super().reducer_override(value)
+
+
+def carried_by(function: object) -> Seen:
+    """Return the objects that a ``partial``, a method or another callable object has."""
+    (pickler := _Carried(SimpleNamespace(write=id))).dump(function)
+    return dict(pickler.memo.copy())
+
+
+def warn_of_paths(name: str, value: object, notes: Notes) -> None:
+    """Warn once if a value is or has a path of the project that leads nowhere on the workers."""
+    if name in notes.warned or (path := notes.places.lost_path(value)) is None:
+        return
+    notes.warned.add(name)
+    is_listed = notes.places.split(PurePath(path))
+    way = "use a relative path or a pathlib.Path" if is_listed else "name what they need in  files=[...]"
+    logger.warning("%s %s %s, which the nodes lack: %s", name, "is" if path is value else "has", path, way)
 
 
 def can_send(value: object, most_bytes: int = wire.MOST_BYTES) -> bool:

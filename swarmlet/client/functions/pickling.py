@@ -6,17 +6,21 @@ import contextlib
 import inspect
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, Final
 
 from swarmlet.client.functions import registries
 from swarmlet.client.functions.bytecode import unwrapped
-from swarmlet.client.functions.pickler import Notes, Pickler, can_send
+from swarmlet.client.functions.pickler import Notes, Pickler, Seen, can_send, carried_by, warn_of_paths
 from swarmlet.client.functions.pieces import Pickled, Writer
+from swarmlet.client.functions.shared_objects import SharingPickler, objects_of
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.functions.worker.wire import Form
 from swarmlet.errors import Code, SwarmletError, error
 
+#: The inputs of a session that are searched for paths; that takes longer than a short call.
+_SEARCHED_INPUTS: Final = 20
 _INSTEAD_OF_LARGE: Final = "send it in parts, or put it into  files=[...]  and pass its name"
 
 
@@ -30,6 +34,7 @@ class Function:
         modules: The modules that it needs.
         is_fresh: Whether each call gets a new copy: it has data, which an executor sends as an argument.
         originals: As in :class:`Notes`.
+        objects: For an initializer, the objects that functions share with it.
     """
 
     name: str
@@ -37,10 +42,11 @@ class Function:
     modules: frozenset[str]
     is_fresh: bool
     originals: Mapping[Hashable, object] = field(compare=False)
+    objects: Seen = field(compare=False)
 
 
 def function_of(
-    function: Callable[..., object], notes: Notes | None = None, role: str = "the function"
+    function: Callable[..., object], notes: Notes | None = None, *, is_initializer: bool = False
 ) -> Function:
     """Pickle a function with what it refers to.
 
@@ -49,21 +55,28 @@ def function_of(
     """
     name, file = name_of(function), Writer()
     own = Notes() if notes is None else replace(notes, modules=set(), originals={})
+    warn_of_paths(name, function, own)
     try:
-        Pickler(file, own).dump(function)
+        make: Callable[[Writer, Notes], Pickler] = Pickler
+        if own.has_versions or own.of_initializer:
+            make = partial(SharingPickler, copied=() if _is_plain(function) else carried_by(function))
+        (pickler := make(file, own)).dump(function)
         if (needed := frozenset(own.modules)) not in own.registered:
             own.registered[needed] = [one for one in registries.in_own_modules(needed) if can_send(one.added)]
         if own.registered[needed]:
-            Pickler(file := Writer(), own).dump_function(function, own.registered[needed])
+            (pickler := make(file := Writer(), own)).dump_function(function, own.registered[needed])
     except Exception as failure:
         used = (item for item in _variables(function).items() if item[0] not in own.assigned.maybe)
         culprit = next((one for one, value in used if not can_send(value)), "")
         hint = f"make {culprit or 'that'} on the node: inside the function, or in an initializer"
         hint += f" that assigns it after  global {culprit}" if culprit else ""
         prefix = f"it uses {culprit}: " if culprit else ""
-        raise _not_sent(f"{role} {name}", failure, prefix, hint) from failure
+        raise _not_sent(
+            f"the {'initializer' if is_initializer else 'function'} {name}", failure, prefix, hint
+        ) from failure
     is_fresh = own.has_versions and not _is_plain(function)
-    return Function(name, file.pickled(), frozenset(own.modules), is_fresh, own.originals)
+    objects = objects_of(pickler) if is_initializer else {}
+    return Function(name, file.pickled(), frozenset(own.modules), is_fresh, own.originals, objects)
 
 
 def arguments_of(subject: str, args: Sequence[Any], keywords: Mapping[str, Any], notes: Notes) -> Writer:
@@ -90,6 +103,8 @@ def name_of(function: object) -> str:
 
 
 def _pickled(subject: str, values: Sequence[object], notes: Notes) -> Writer:
+    if next(notes.inputs) < _SEARCHED_INPUTS:
+        warn_of_paths("an input", values, notes)
     pickler = Pickler(file := Writer(), notes)
     try:
         for value in values:

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Iterator, Mapping
+from functools import partial
+from itertools import islice
 from pathlib import Path, PurePath
-from typing import NamedTuple
+from types import FunctionType, MethodType, ModuleType
+from typing import Any, Final, NamedTuple
 
 from swarmlet.client.environment.preparation import main_file
+
+#: How much of a value is searched for paths: the items of one collection, and the parts in all.
+_MOST_ITEMS, _MOST_PARTS = 30, 100
+_LONGEST_PATH: Final = 4096
 
 
 class Places(NamedTuple):
@@ -38,6 +46,34 @@ class Places(NamedTuple):
         """Return whether a path names a file or folder of the project that workers do not have."""
         is_inside = any(path.is_relative_to(folder) and folder.parent != folder for folder in self.folders)
         return is_inside and not self.split(path) and os.path.exists(path)  # noqa: PTH110 - never fails
+
+    def lost_path(self, value: object) -> str | Path | None:
+        """Return a path among the first parts of a value that workers lack; only a ``Path`` is redirected."""
+        parts = [value]
+        for part in islice(parts, _MOST_PARTS):
+            if type(part) is str and len(part) < _LONGEST_PATH and os.path.isabs(part):  # noqa: PTH117 - any text
+                if self.split(PurePath(part)) or self.is_left_behind(PurePath(part.partition("*")[0])):
+                    return part
+            elif isinstance(part, Path):
+                if self.is_left_behind(part):
+                    return part
+            elif not isinstance(part, type | FunctionType | ModuleType):
+                parts += parts_of(part)
+        return None
+
+
+def parts_of(value: Any) -> list[object]:
+    """Return the first items or attributes of a value, or the defaults and enclosed values of a function."""
+    with contextlib.suppress(Exception):  # an object without attributes, or an empty cell
+        if isinstance(value, FunctionType):
+            enclosed = (cell.cell_contents for cell in value.__closure__ or ())
+            return [value.__defaults__, value.__kwdefaults__, *enclosed]
+        if isinstance(value, partial | MethodType):
+            return [value.args, value.keywords] if isinstance(value, partial) else [value.__self__]
+        if isinstance(value, list | tuple | set | dict):
+            return [*islice(value.values() if isinstance(value, dict) else value, _MOST_ITEMS)]
+        return [one for name, one in islice(vars(value).items(), _MOST_ITEMS) if not name.startswith("_")]
+    return []
 
 
 def places_of(files: object) -> Places:

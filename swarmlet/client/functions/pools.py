@@ -13,6 +13,7 @@ from swarmlet.client.environment.preparation import Environment, environment_of
 from swarmlet.client.environment.script_needs import warn_of_lacking
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
+from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.pieces import Pickled
 from swarmlet.client.functions.pool import Pool
@@ -32,26 +33,32 @@ class Pools:
         self._pools: list[Pool] = []
         self._lock = threading.Lock()
 
-    def get(self, options: WorkerOptions, environment: Environment, calls: int, reporter: Reporter) -> Pool:
-        """Return a pool with these options and at least this environment, for a number of calls."""
-        # What the fields name is uploaded anew, as the files may have changed.
-        prepared = (
-            worker_request(self.api, options, environment, Mode.SERVICE, reporter)
-            if options.fields.get("files")
-            else None
-        )
-        files = prepared.request.files if prepared else None
+    def get(
+        self,
+        options: WorkerOptions,
+        environment: Environment,
+        calls: int,
+        reporter: Reporter,
+        own: Pool | None,
+    ) -> Pool:
+        """Return a pool with these options and at least this environment, for a number of calls.
+
+        With ``files`` only the caller's ``own`` pool is used again: other calls may have changed the copies.
+        """
         with self._lock:
-            self._pools = [pool for pool in self._pools if not pool.is_closed]
-            for pool in self._pools:
-                is_alike = pool.options.can_share(options) and files in {None, pool.files}
-                if is_alike and pool.environment.covers(environment):
+            usable = self._pools = [pool for pool in self._pools if not pool.is_closed]
+            if options.fields.get("files"):
+                for pool in (one for one in usable if one is not own and one.options.fields.get("files")):
+                    pool.close_if_idle()
+                usable = [pool for pool in usable if pool is own]
+            for pool in usable:
+                if pool.options.can_share(options) and pool.environment.covers(environment):
                     return pool
-            for pool in reversed(self._pools) if environment.requirements and not prepared else ():
+            for pool in reversed(usable) if environment.requirements else ():
                 if pool.extend(options, environment):
                     warn_of_lacking(environment.imported, pool.modules, pool.files, reporter.warn)
                     return pool
-            prepared = prepared or worker_request(self.api, options, environment, Mode.SERVICE, reporter)
+            prepared = worker_request(self.api, options, environment, Mode.SERVICE, reporter)
             pool = Pool(self.api, prepared, options, environment, calls)
             pool.on_full = self.close_idle
             self._pools = [*self._pools, pool]
@@ -137,6 +144,10 @@ class Submitter:
             calls = [Call(self._job, *task) for task in tasks]
             if pool.add(calls):
                 return calls
+            if pool.failure is not None:  # as if they had come a moment earlier
+                for call in calls:
+                    call.finish(Outcome(failure=pool.failure))
+                return calls
 
     def _workers_for(self, modules: set[str], expected: int) -> Pool:
         """Return workers that have these modules and all earlier ones; else as :meth:`submit`."""
@@ -148,7 +159,7 @@ class Submitter:
         modules = {*modules, *self._modules}
         try:
             environment = environment_of(modules, self._options.requirements, self._reporter)
-            pool = self._pools.get(self._options, environment, expected, self._reporter)
+            pool = self._pools.get(self._options, environment, expected, self._reporter, self.pool)
         finally:
             if self._shows:
                 TERMINAL.progress("")

@@ -32,7 +32,9 @@ class Session:
         """With ``keeps_zone`` its calls have the time zones of their nodes."""
         self.number = next(_NUMBERS)
         self.notes = Notes(options.is_executor, options.assigned, options.places)
-        self.notes.originals.update(options.initializer.originals if options.initializer else {})
+        if options.initializer:
+            self.notes.originals.update(options.initializer.originals)
+            self.notes.of_initializer = options.initializer.objects
         zone = ("", b"") if keeps_zone else _time_zone()
         self.surroundings = _surroundings(options.places, *zone)
         self.is_open = True

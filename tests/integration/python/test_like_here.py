@@ -279,6 +279,31 @@ def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in
         assert "its compiled code cannot be compared" in run(tmp_path, "nodes", python).stderr
 
 
+WITH_FILES = """
+import os, pathlib
+from ways import mapped
+SETTINGS = {"folder": os.path.abspath("data")}
+def read(_, other=os.path.abspath("main.py")):
+    return SETTINGS and open("data/n").read()
+mapped(lambda _: pathlib.Path("data/n").write_text("2"), [0], files=["data"])
+print(mapped(read, [os.path.abspath("data/*.csv")], files=["data"]))
+"""
+
+
+def test_each_map_gets_the_files_as_they_are_here_and_paths_that_lead_nowhere_are_named(
+    tmp_path: Path,
+) -> None:
+    write(tmp_path, {"main.py": WITH_FILES, "data/n": "1"})
+    done = run(tmp_path, "nodes")
+    assert done.stdout == "['1']\n", done.stderr
+    named = re.findall(rf"(\w+) has {tmp_path}/(\S+), which the nodes lack: (\w+)", done.stderr)
+    assert {*named} == {
+        ("SETTINGS", "data", "use"),
+        ("read", "main.py", "name"),
+        ("input", "data/*.csv", "use"),
+    }
+
+
 BY_NAME = """
 import datetime, importlib.util, own, time
 from ways import WAY, mapped

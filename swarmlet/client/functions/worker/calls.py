@@ -27,6 +27,10 @@ class Loader(pickle.Unpickler):
     def __init__(self, parts: Sequence[wire.Bytes]) -> None:
         super().__init__(wire.joined(parts))
 
+    def persistent_load(self, reference: Any) -> Any:
+        """Return an object that several pickles share."""
+        return definitions.shared(reference)
+
     def find_class(self, module: str, name: str) -> Any:
         """Return a function or class by its name."""
         is_ours = module == "swarmlet.client.functions.worker.definitions"
@@ -65,7 +69,11 @@ class Caller:
 
     def _initialize(self, body: bytes) -> list[wire.Bytes]:
         try:
-            Loader(self._pieces.parts(*next(wire.split(body)))).load()()
+            loader: Any = Loader(self._pieces.parts(*next(wire.split(body))))
+            initializer = loader.load()
+            definitions.keep(loader.memo.copy())
+            del loader
+            initializer()
         except BaseException as failure:  # noqa: BLE001 - the client raises it
             return answers.raised(failure)
         definitions.fix()

@@ -24,6 +24,9 @@ _copies: dict[Hashable, Any] = {}
 _namespaces: dict[Hashable, dict[str, Any]] = {}
 #: The version of each copy by its token, and of each variable by the id of its namespace and its name.
 _versions: dict[Hashable, bytes] = {}
+#: The objects of the initializer by their numbers in its pickle, and the values of globals by their names.
+_of_initializer: dict[int, Any] = {}
+_of_globals: dict[str, tuple[bytes, Any]] = {}
 #: The worker's directory, before a function changes into another.
 _directory = ["."]
 #: The token of each copy, by its id.
@@ -124,6 +127,21 @@ def fill(copy: Any, content: tuple[Any, Any, bytes, Mapping[str, tuple[bytes, An
     for name, (version, value) in variables.items():
         if _is_new((id(copy.__globals__), name), version) or name not in copy.__globals__:
             copy.__globals__[name] = value
+
+
+def keep(objects: Mapping[int, Any]) -> None:
+    """Keep the objects of the initializer's pickle, without the raw data from which they were made."""
+    _of_initializer.update(item for item in objects.items() if type(item[1]) not in (bytes, tuple))
+
+
+def shared(reference: int | tuple[str, bytes, Any]) -> Any:
+    """Return the object that this process has for one of the initializer, or for the value of a global."""
+    if isinstance(reference, int):
+        return _of_initializer[reference]
+    name, version, value = reference
+    if name not in _of_globals or _of_globals[name][0] != version:
+        _of_globals[name] = version, value
+    return _of_globals[name][1]
 
 
 def fix() -> None:
