@@ -19,6 +19,7 @@ class LoadOptions(NamedTuple):
     privileged: bool = False
     build: bool = False
     use_shared: bool = False
+    no_copy: Sequence[str] = ()
 
     @property
     def for_compose(self) -> str:

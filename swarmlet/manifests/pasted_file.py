@@ -41,7 +41,9 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     files = Files(["-"], {"-": data}, folder, unnamed="line")
     if any_manifest([data]):
         return _of_manifests(files, facts, pasted.project)
-    options = LoadOptions(privileged=bool(pasted.privileged), use_shared=bool(pasted.use_shared))
+    options = LoadOptions(
+        privileged=bool(pasted.privileged), use_shared=bool(pasted.use_shared), no_copy=pasted.no_copy or ()
+    )
     bundle = load_file(files, _environment(compose, pasted.variables), facts, options)
     faults = [*bundle.faults]
     faults += (
@@ -52,6 +54,11 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
     if "env_file" in compose and not pasted.variables:
         warnings.append("--env-file sets nothing: paste the lines of that file under Variables")
+    app = bundle.requests[0].app if compose and "container_name" not in compose and not faults else None
+    if app and any(item.spec.app == app for item in facts.all_workloads):
+        warnings.append(
+            f"this replaces the app {app}, and gets its data. To run a second one, add  --name NAME"
+        )
     if folder.mounted:
         warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
     shared_later = tuple(dict.fromkeys(one.host_path for one in bundle.shared_later))

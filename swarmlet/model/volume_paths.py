@@ -25,6 +25,11 @@ def name_of(path: str) -> str:
     return re.sub(r"[^a-z0-9._-]+", "-", path.lower()).strip("-._")[:_MOST_LETTERS].rstrip("-._")
 
 
+def is_shortened(name: str) -> bool:
+    """Return whether the name of a volume may lack the end of its path."""
+    return len(name) >= _MOST_LETTERS - 1
+
+
 def free_name(name: str, path: str, taken: Collection[str]) -> str:
     """Return the name of a volume, with a part of the path's hash if another volume has that name."""
     if name and name not in taken:

@@ -7,6 +7,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import tempfile
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -204,6 +205,44 @@ def test_a_named_volume_is_not_taken_for_a_shared_folder_of_the_same_name(home: 
     home.stratoswarm_ok("deploy", app(f"{folder}:/files"))
     home.stratoswarm_ok("exec", "web", "--", "touch", "/db/row", "/files/photo")
     assert [one.name for one in folder.iterdir()] == ["photo"]
+
+
+@pytest.fixture
+def srv() -> Iterator[Path]:
+    """A folder with a short path: volumes are named after the first 63 characters."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        yield Path(folder)
+
+
+@pytest.mark.parametrize("disk", ["a", f"dev-disk-by-uuid-{uuid.UUID(int=1)}"])
+def test_a_wider_or_narrower_mount_hides_no_data(srv: Path, home: Home, image: str, disk: str) -> None:
+    def deploy(*words: str, code: int = 0) -> str:
+        mounts = [word for word in words if ":" in word]
+        app = project(
+            home, "w", f'  arr: {{image: "{image}", command: [sh, -c, "{STAY}"], volumes: {mounts}}}'
+        )
+        done = home.stratoswarm("deploy", app, *words[len(mounts) :])
+        assert done.returncode == code, done.stderr
+        return done.stderr
+
+    media, state = srv / disk / "media", srv / "state"
+    assert on_node(home, "share", str(state)).returncode == 0
+    (state / "db").write_text("old")
+    file, own = f"{state}/db:/state/db", "./conf/a:/conf/a"
+    assert "does not reach the shared folder" in deploy(f"{media}/tv:/data/tv", file, own)
+    home.stratoswarm_ok("exec", "arr", "--", "sh", "-c", "echo film > /data/tv/x; echo new > /state/db")
+    assert "stays in the volume conf-a" in deploy(f"{media}/tv:/data/tv", file, "./conf:/c", "--dry-run")
+    assert on_node(home, "share", str(media), f"{media}/tv/kids").returncode == 0
+    for mount in (f"{media}:/data", f"{media}:/all", f"{media}/tv/kids:/data/tv/kids"):
+        assert "which the app has at /data/tv now" in deploy(mount, file, own, "--use-shared", code=2)
+    assert on_node(home, "share", f"{media}/tv").returncode == 0
+    deploy(f"{media}/tv:/data/tv", file, own, "--use-shared")
+    wide = f"{media}:/data", f"{state}:/state", own
+    refused = deploy(*wide, code=2)
+    home.stratoswarm_ok(*printed(refused, "stratoswarm cp")[1:-1], str(state / "db"))
+    deploy(*wide, *printed(refused, "--use-shared"))
+    assert home.stratoswarm_ok("exec", "arr", "--", "cat", "/data/tv/x", "/state/db") == "film\nnew\n"
+    deploy(*wide)
 
 
 def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(

@@ -266,6 +266,7 @@ async def fetch(context: Context, request: DeployRequest) -> AsyncGenerator[Fetc
     """Let nodes fetch the images of a deployment; change nothing else."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     time_zones.refuse_unknown(requested)
+    refuse_privileged(context, (), request.app)  # before any advice that only an administrator can finish
     errands = await _errands(context, request, requested)
     return fetched(context.services, request.app, errands, pull=bool(request.pull))
 

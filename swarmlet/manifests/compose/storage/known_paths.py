@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import copy
 import itertools
+import posixpath
 from collections.abc import Iterable
 
-from swarmlet.manifests.compose.storage.mounts import LentPath
+from swarmlet.manifests.compose.storage.mounts import LentPath, Mount
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import LocalPaths
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.names import to_node_name
 from swarmlet.model.paths import from_root, is_in
+from swarmlet.model.spec import Volume
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.volume_paths import name_of
@@ -27,7 +29,7 @@ class KnownPaths:
         self._facts, self.adopts, self.listing = facts, options.adopt, local.listing
         self.in_place, self.uses_shared = options.in_place, options.use_shared or options.adopt
         self.kind, self.access, self.trouble = local.kind, local.access, local.trouble
-        self.left_out = local.left_out
+        self.left_out, self.no_copy = local.left_out, frozenset(map(posixpath.normpath, options.no_copy))
         self._workloads: dict[str, list[WorkloadView]] = {}
         self.whole, self.real, self.spellings = local.whole, local.real, local.spellings
         self._named = frozenset[str]()
@@ -121,6 +123,23 @@ class KnownPaths:
                     return FolderCopy(key_of(spec, 0, volume)[0], volume.name, folder.name, folder.path)
         return None
 
+    def overlapping(self, app: str, service: str, mount: Mount) -> list[tuple[str, Volume]]:
+        """Return the written volumes, with their owners, that lie inside or around a mount.
+
+        That may be so in the service's container, or on the host, where only their names tell it.
+        """
+        own, target = self._of_service(app, service), from_root(mount.target)
+        specs = () if self.adopts else own or self.deployed(app)
+        written = [(spec, volume) for spec in specs for volume in spec.volumes if not volume.read_only]
+        names = self._volume_names(mount.source, "") if written else set()
+
+        def overlaps(volume: Volume) -> bool:
+            on_host = any(_is_nested(volume.name, name, "-") for name in names)
+            return on_host or (bool(own) and _is_nested(from_root(volume.path), target, "/"))
+
+        found = ((key_of(spec, 0, volume)[0], volume) for spec, volume in written if overlaps(volume))
+        return [(owner, volume) for owner, volume in found if self.has_volume(app, volume.name)]
+
     def _of_service(self, app: str, service: str) -> list[WorkloadSpec]:
         return [spec for spec in self.deployed(app) if spec.own_name == (to_node_name(service) or service)]
 
@@ -178,6 +197,10 @@ class KnownPaths:
         """Return the names of the volumes of all other applications."""
         others = (item.spec for item in self._facts.all_workloads if item.spec.app not in {"", app})
         return {volume.name for spec in others for volume in spec.volumes}
+
+
+def _is_nested(one: str, other: str, separator: str) -> bool:
+    return one.startswith(other + separator) or other.startswith(one + separator)
 
 
 def _newest(workloads: Iterable[WorkloadView]) -> list[WorkloadSpec]:

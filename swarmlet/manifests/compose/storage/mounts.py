@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, Protocol
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import LocalPaths, PathKind
 from swarmlet.manifests.values import parts_of, text_of
-from swarmlet.model.spec import Access, Listing
+from swarmlet.model.spec import Access, Listing, Volume
 from swarmlet.model.volumes import FolderCopy
 
 
@@ -30,6 +30,8 @@ class Paths(LocalPaths, Protocol):
     in_place: bool
     #: Whether shared folders take the place of volumes.
     uses_shared: bool
+    #: The shared folders that are used as they are, without the data of those volumes.
+    no_copy: frozenset[str]
 
     def with_named(self, volumes: Iterable[str]) -> Paths:
         """Return the paths of a file that mounts these named volumes, which therefore stand for no path."""
@@ -56,6 +58,10 @@ class Paths(LocalPaths, Protocol):
 
     def replaced(self, app: str, service: str, target: str, path: str) -> FolderCopy | None:
         """Return the volume that a service has written to at a place, if a shared folder would hide it."""
+        ...
+
+    def overlapping(self, app: str, service: str, mount: Mount) -> list[tuple[str, Volume]]:
+        """Return the written volumes, with their owners, that lie inside or around a mount."""
         ...
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:
@@ -91,6 +97,7 @@ class NoPaths:
     """A machine where nothing is there."""
 
     adopts = in_place = uses_shared = False
+    no_copy = frozenset[str]()
 
     # ruff: noqa: D102 - as in ``Paths``
     def kind(self, path: str) -> PathKind:  # noqa: ARG002 - as above
@@ -128,6 +135,9 @@ class NoPaths:
 
     def replaced(self, app: str, service: str, target: str, path: str) -> None:  # noqa: ARG002 - as above
         return None
+
+    def overlapping(self, app: str, service: str, mount: Mount) -> list[tuple[str, Volume]]:  # noqa: ARG002 - as above
+        return []
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:  # noqa: ARG002 - as above
         return {}

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from swarmlet.manifests.compose.storage.host_paths import is_of_system
 from swarmlet.manifests.compose.storage.mounts import Mount, Paths
 from swarmlet.manifests.document import Fault
 from swarmlet.model.names import few
+from swarmlet.model.paths import from_root
+from swarmlet.model.volume_paths import is_shortened, name_of
 from swarmlet.model.volumes import FolderCopy
 
 _KEEPS_VOLUME: Final = (
@@ -16,7 +19,22 @@ _KEEPS_VOLUME: Final = (
 )
 _WOULD_HIDE: Final = (
     "the folder {path} would hide the volume {volume}, which {service} has used. To copy that into the"
-    " folder, deploy with  --use-shared  or, to leave it in the volume, with  --use-shared --no-copy {path}"
+    " folder, deploy with  --use-shared  or use  --use-shared --no-copy {path}  to leave it in the volume"
+)
+_HIDES_NESTED: Final = (
+    "the folder {path} lacks the data of the volume {volume}, which the app has at {at} now. To move that"
+    " data first, mount the exact folder where it belongs at {at}, share that folder too, and deploy with"
+    "  --use-shared  before you make this change. Or deploy with"
+    "  --use-shared --no-copy {path}  to go on without that data"
+)
+_HIDES_FILE: Final = (
+    "the folder {path} lacks what the app has written to {at}, which is in the volume {volume}. Copy it into"
+    " the folder with  stratoswarm cp {service}:{at} FILE  and then deploy with"
+    "  --use-shared --no-copy {path}  to use the folder"
+)
+_LACKS_NESTED: Final = (
+    "does not get the data that the app had at {at}, which stays in the volume {volume}. To use that data,"
+    " put the earlier entry back into the file"
 )
 
 
@@ -37,11 +55,15 @@ def shared_later(
     is refused, and so is its own path after a time without it: the folder may have newer data by then.
     """
     copies, kept, faults = list[FolderCopy](), dict[str, Mount](), list[Fault]()
+    unsure = list[Fault]()
     for service, own in mounts.items():
         for mount in (one for one in own if one.is_path and not one.is_beside):
             path, name = paths.whole(mount.source), names[mount.source]
             if copy := paths.shared_later(app, path, name):
                 kept.setdefault(path, mount)
+                unsure += (
+                    _moved(copy, mount, paths.volumes_at(app, service)) if path not in paths.no_copy else ()
+                )
             elif copy := paths.replaced(app, service, mount.target, path) or paths.left_volume(
                 app, path, name
             ):
@@ -50,5 +72,47 @@ def shared_later(
             copies += [copy] if copy else []
     notice = _KEEPS_VOLUME.format(paths=few(sorted(kept), 5))
     notices = [kept[min(kept)].where.fault(notice)] if kept else []
-    found = tuple(dict.fromkeys(copies))
-    return SharedLater(found, [], []) if paths.uses_shared else SharedLater(found, notices, faults)
+    if paths.uses_shared:
+        notices, faults = [], unsure
+    nested = _nested(mounts, names, paths, app, {copy.volume for copy in copies})
+    found = tuple(dict.fromkeys((*copies, *nested.copies)))
+    return SharedLater(found, notices + nested.notices, faults + nested.faults)
+
+
+def _moved(copy: FolderCopy, mount: Mount, before: Mapping[str, str]) -> list[Fault]:
+    """Refuse to copy a volume that gets a new target, if its shortened name may stand for another path."""
+    places = [at for at, volume in before.items() if volume == copy.volume and is_shortened(volume)]
+    if not places or from_root(mount.target) in places:
+        return []
+    return [mount.where.fault(_HIDES_NESTED.format(path=copy.host_path, volume=copy.volume, at=places[0]))]
+
+
+def _nested(
+    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str, copied: set[str]
+) -> SharedLater:
+    """Return what becomes of volumes whose mount gives way to a wider or a narrower one.
+
+    Under Compose the files would stay. Here nobody knows where they belong, so they are not copied: a shared
+    folder is refused until ``--no-copy`` names it, and another path gets a warning.
+    """
+    every = [(service, mount) for service, own in mounts.items() for mount in own]
+    of_paths = [(service, one) for service, one in every if one.is_path and not is_of_system(one.source)]
+    found = [
+        (service, one, *old) for service, one in of_paths for old in paths.overlapping(app, service, one)
+    ]
+    used = copied | {names.get(mount.source) or name_of(mount.target) for _, mount in every}
+    used |= {
+        name_of(one) for _, mount in (of_paths if found else ()) for one in paths.spellings(mount.source)
+    }
+    copies, notices, faults = list[FolderCopy](), list[Fault](), list[Fault]()
+    for service, mount, owner, volume in (one for one in found if one[3].name not in used):
+        folder = None if mount.is_beside else paths.lent(app, paths.whole(mount.source), names[mount.source])
+        fields = {"volume": volume.name, "at": volume.path, "service": f"{app}/{service}"}
+        if folder is None:
+            notices.append(mount.where.fault(_LACKS_NESTED.format(**fields)))
+            continue
+        copies.append(FolderCopy(owner, volume.name, folder.name, folder.path))
+        if not (paths.uses_shared and folder.path in paths.no_copy):
+            text = _HIDES_FILE if volume.file else _HIDES_NESTED
+            faults.append(mount.where.fault(text.format(path=folder.path, **fields)))
+    return SharedLater(tuple(copies), notices, faults)

@@ -62,6 +62,10 @@ _IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that canno
 _IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
 _IS_UNMOUNTED: Final = "loses its owners and modes, and root can write to it: {why}"
 _IS_COPIED: Final = "nocopy  is ignored: a new volume begins with what the image has in that folder"
+_IS_NOT_SHARED: Final = (
+    "is a copy in a volume, so what the app writes does not reach the shared folder {folder}. To change that,"
+    " mount the folder instead of the file"
+)
 _IS_PLAIN: Final = (
     "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
     " keep it in a volume"
@@ -317,6 +321,8 @@ class _Placing:
         why = self._plain.get(mount.source)
         if why and not mount.read_only:
             self.lost.append(mount.where.fault(_IS_PLAIN.format(why=why)))
+        elif not (mount.read_only or mount.is_beside) and (around := self._paths.lent_around(mount.source)):
+            self.lost.append(mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
         return "volume" if mount.source in self._written and not why else "file"
 
     def _is_missed(self, mount: Mount) -> bool:
@@ -372,7 +378,9 @@ class _Placing:
         elif self._paths.was_shared(self._app, path, mount.target):
             self._refuse(mount, f"the app has used the folder {path}, which no node shares now. {share}")
         elif self._has_data(mount):
-            if self._has_files_here(mount, path) and not self._paths.adopts:
+            if (
+                self._has_files_here(mount, path) or self._paths.lent_around(path)
+            ) and not self._paths.adopts:
                 self._unseen.append(_Told(mount.where, path))
             return "volume"
         elif not is_written:
