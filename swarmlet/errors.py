@@ -432,7 +432,7 @@ class Code:
     )
     NODE_RESTORED_ELSEWHERE: Final = _entry(
         "SWL-216", RefusedError, Exit.REFUSED,
-        "the cluster was restored on {machine}, and that machine is this node now",
+        "the cluster was restored on {machine}, which has taken over this node's identity",
         "this machine stopped its workloads and takes no more; its volumes stay in {path}",
         "to join as a new node run  swarmlet leave --data-dir {path},  then join with a new token and another"
         " name:  swarmlet join --node-name NAME",
@@ -562,7 +562,7 @@ class Code:
     AT_BOOT_IN_CONTAINER: Final = _entry(
         "SWL-331", UsageError, Exit.USAGE,
         "--at-boot does not work in a container: the restart policy of its engine starts it at boot",
-        _NOTHING_HERE, "the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
+        _NOTHING_HERE, "run the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
     )
     SECOND_BESIDE_IT: Final = _entry(
         "SWL-332", UsageError, Exit.USAGE,
@@ -582,7 +582,7 @@ class Code:
     SERVICE_MANAGER_REFUSED: Final = _entry(
         "SWL-335", LocalError, Exit.FAILED,
         "the command  {command}  failed: {detail}",
-        "all data is kept", "fix that, then run the same command again",
+        "all data is kept", "fix the cause, then run the same command again",
     )
     SERVICE_OF_ANOTHER: Final = _entry(
         "SWL-336", LocalError, Exit.FAILED,
@@ -743,7 +743,7 @@ class Code:
     UPDATE_PAUSED: Final = _entry(
         "SWL-517", WorkError, Exit.FAILED,
         "the update of {workload} to version {version} is paused",
-        "replicas of both versions keep running", "stratoswarm update resume {workload}, or  stratoswarm update revert {workload}",
+        "replicas of both versions keep running", "stratoswarm update resume {workload}, or  stratoswarm rollback {workload}",
     )
     NODE_UNREACHABLE: Final = _entry(
         "SWL-518", WorkError, Exit.UNREACHABLE,
@@ -819,7 +819,7 @@ class Code:
     )
     NEW_PRIVILEGES: Final = _entry(
         "SWL-553", RefusedError, Exit.REFUSED,
-        "{workload} asks for access to its host that it does not have yet: {privileges}",
+        "{workload} asks for access to its host that it has not been granted yet: {privileges}",
         "nothing was changed", "if you trust it with the whole node, deploy it again with --privileged",
     )
     PRIVILEGED_APP: Final = _entry(
@@ -944,7 +944,7 @@ class Code:
     )
     OBJECT_CHANGED: Final = _entry(
         "SWL-546", UsageError, Exit.USAGE,
-        "{name} was changed since it was read",
+        "{name} was changed by somebody else since it was read",
         NOTHING, "read it again, and make the change once more",
     )
     TOO_MANY_OBJECTS: Final = _entry(
@@ -1039,7 +1039,7 @@ class Code:
     RECOVERY_INCOMPLETE: Final = _entry(
         "SWL-565", WorkError, Exit.FAILED,
         "{detail}",
-        "what was not recovered waits for {node}, and never starts on empty data", "{hint}",
+        "apps that were not recovered wait for {node}, and never start with empty data", "{hint}",
     )
     OFFSITE_FAILED: Final = _entry(
         "SWL-566", WorkError, Exit.FAILED,
@@ -1050,7 +1050,7 @@ class Code:
         "SWL-588", WorkError, Exit.NO_NODE_FITS,
         "version {version} of {workload} waits: {reason}",
         "{serves}, and the update continues automatically when it can",
-        "{first}deploy another version;  or  stratoswarm update revert {workload}  cancels this update",
+        "{first}deploy another version;  or  stratoswarm rollback {workload}  cancels this update",
     )
     VOLUME_LOST: Final = _entry(
         "SWL-589", WorkError, Exit.FAILED,
@@ -1061,7 +1061,7 @@ class Code:
     TRANSFER_TIMEOUT: Final = _entry(
         "SWL-579", WorkError, Exit.TIMED_OUT,
         "{name} has not finished within {seconds} s: {stage}",
-        "it continues", "stratoswarm ps",
+        "the operation continues in the background", "stratoswarm ps",
     )
     COMPOSE_ENGINE_FAILED: Final = _entry(
         "SWL-580", LocalError, Exit.FAILED,
@@ -1072,13 +1072,12 @@ class Code:
         "SWL-586", WorkError, Exit.FAILED,
         "the copy would lack {losses}",
         "the original is unchanged",
-        "remove what is not needed, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE"
-        " --replace  continue without it",
+        "remove those items if you do not need them, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE --replace  continue without them",
     )
     IMAGE_DIFFERS: Final = _entry(
         "SWL-587", WorkError, Exit.FAILED,
         "{node} cannot get the image that {name} runs as {image}: {detail}",
-        "it keeps running, with its data",
+        "the workload keeps running, with its data",
         "on {source}, use  docker tag  to point {image} at the running container's image; then  stratoswarm image push"
         " {image} , deploy again, and move it",
     )
@@ -1097,7 +1096,7 @@ class Code:
     VOLUME_FULL: Final = _entry(
         "SWL-590", WorkError, Exit.FAILED,
         "it wrote more than its volume {name} may hold: {size} of {limit}",
-        "the data stays where it is", "deploy it again with a larger  size  for that volume",
+        "the data stays where it is", "deploy the workload again with a larger  size  for that volume",
     )
     VOLUME_NOT_FOUND: Final = _entry(
         "SWL-591", NotFoundError, Exit.NOT_FOUND,
@@ -1119,7 +1118,7 @@ class Code:
         "SWL-594", WorkError, Exit.FAILED,
         "it wrote more than its scratch directories may hold: {size} of {limit}",
         "its volumes stay",
-        "deploy it with more in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
+        "deploy the workload with a larger size in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
     )
     FUNCTION_LATE: Final = _entry(
         "SWL-569", WorkError, Exit.TIMED_OUT,
@@ -1129,12 +1128,12 @@ class Code:
     NOT_SENT: Final = _entry(
         "SWL-595", UsageError, Exit.USAGE,
         "{subject} cannot be sent to the nodes: {detail}",
-        "it did not run", "{hint}",
+        "the function did not run", "{hint}",
     )
     WORKER_LOST: Final = _entry(
         "SWL-596", WorkError, Exit.FAILED,
         "{subject} lost its worker {times}, last on {node}: {detail}",
-        "it is not tried again, and may have done a part of its work", "{hint}",
+        "the call is not tried again, and may have done a part of its work", "{hint}",
     )
     RESULT_NOT_SENT: Final = _entry(
         "SWL-597", WorkError, Exit.FAILED,
@@ -1144,7 +1143,7 @@ class Code:
     FUNCTION_FAILED: Final = _entry(
         "SWL-598", WorkError, Exit.FAILED,
         "{subject} raised {kind} on {node}: {detail}",
-        "it is not tried again", "read the traceback above; that exception cannot be rebuilt in this program",
+        "the call is not tried again", "read the traceback above; that exception cannot be rebuilt in this program",
     )
     NO_WORKER: Final = _entry(
         "SWL-599", WorkError, Exit.FAILED,
@@ -1260,8 +1259,7 @@ class Code:
         "SWL-619", StateError, Exit.FAILED,
         "this machine's clock says {at}, {ahead} later than the last record of this cluster",
         "the coordinator signed and deleted nothing by that clock",
-        "set the clock (timedatectl set-ntp true); if it is right, run  stratoswarm down  and once"
-        "  stratoswarm up --accept-clock",
+        "set the clock (timedatectl set-ntp true); if it is right, run  stratoswarm down  and then, one time,  stratoswarm up --accept-clock",
     )
     BACKUP_UNUSABLE: Final = _entry(
         "SWL-620", StateError, Exit.FAILED,
@@ -1306,7 +1304,7 @@ class Code:
         "SWL-627", LocalError, Exit.UNREACHABLE,
         "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  stops only what  up"
         "  started",
-        "it continues", "press Ctrl-C where it runs, or  kill {pid}",
+        "the coordinator keeps running", "press Ctrl-C where it runs, or  kill {pid}",
     )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
@@ -1436,7 +1434,7 @@ class Code:
     COORDINATOR_LEADS: Final = _entry(
         "SWL-724", WorkError, Exit.FAILED,
         "{name} is the cluster's leader now, and cannot be removed meanwhile",
-        NOTHING, "stratoswarm cluster members handover  and the same command again",
+        NOTHING, "stratoswarm cluster members handover  changes the leader; then run the same command again",
     )
     NO_OTHER_COORDINATORS: Final = _entry(
         "SWL-725", WorkError, Exit.FAILED,
@@ -1446,12 +1444,12 @@ class Code:
     OTHER_COORDINATOR_AWAY: Final = _entry(
         "SWL-726", UnreachableError, Exit.UNREACHABLE,
         "the coordinator {name} does not answer: {detail}",
-        NOTHING, "stratoswarm cluster members  shows who answers",
+        NOTHING, "stratoswarm cluster members  shows which coordinators answer",
     )
     FEW_COORDINATORS: Final = _entry(
         "SWL-727", UnreachableError, Exit.UNREACHABLE,
         "the files for this change did not reach a majority of coordinators: {detail}",
-        NOTHING, "stratoswarm cluster members  shows who answers, then run the same command again",
+        NOTHING, "stratoswarm cluster members  shows which coordinators answer; then run the same command again",
     )
     COORDINATOR_REMOVED: Final = _entry(
         "SWL-728", RefusedError, Exit.REFUSED,
@@ -1464,7 +1462,7 @@ class Code:
     COORDINATOR_BEHIND: Final = _entry(
         "SWL-729", WorkError, Exit.FAILED,
         "{who} does not answer, or has not caught up with the leader",
-        NOTHING, "stratoswarm cluster members  shows who is behind; then run the same command again",
+        NOTHING, "stratoswarm cluster members  shows which coordinator is behind; then run the same command again",
     )
     LEADER_CHANGED: Final = _entry(
         "SWL-730", UnreachableError, Exit.UNREACHABLE,
@@ -1491,7 +1489,7 @@ class Code:
     )
     FILES_ON_THEIR_WAY: Final = _entry(
         "SWL-734", UnreachableError, Exit.UNREACHABLE,
-        "other coordinators are still fetching the files that this needs",
+        "other coordinators are still fetching the files that this change needs",
         NOTHING, "run the same command again; the downloads continue meanwhile",
     )
     NODE_CANNOT_VOTE: Final = _entry(
@@ -1519,8 +1517,8 @@ class Code:
     )
     COORDINATOR_UNFIT: Final = _entry(
         "SWL-739", WorkError, Exit.FAILED,
-        "{name} should not lead: {why}",
-        "another coordinator is the leader", "fix that on its machine, or name another one: stratoswarm cluster members",
+        "the coordinator {name} cannot take over as the leader: {why}",
+        "another coordinator is the leader", "fix the problem on {name}, or choose another coordinator: stratoswarm cluster members",
     )
     NODE_UPDATE_UNDER_WAY: Final = _entry(
         "SWL-740", WorkError, Exit.FAILED,

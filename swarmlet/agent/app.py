@@ -297,7 +297,7 @@ class Agent:
             if self._gossiping is not None:
                 self._gossiping.happened(event)
         elif isinstance(event, link_events.Failed) and not self._broken.done():
-            self._broken.set_exception(error(Code.INTERNAL, detail=f"the link broke: {event.detail}"))
+            self._broken.set_exception(error(Code.INTERNAL, detail=f"the connection broke: {event.detail}"))
             self._broken.exception()  # a join that this error ends never reads the future
 
     # ---- as a member

@@ -35,7 +35,7 @@ async def approved(device: Device, dialer: Dialer, ask: Ask, steps: Steps) -> To
     await asyncio.to_thread(datadir.check_writable, dialer.config.data_dir)
     name = to_node_name(device.profile.node_id)
     if name is None:
-        raise invalid_request("this device has no name that fits", "set SWARM_NODE_NAME")
+        raise invalid_request("this device has no name that is valid for a node", "set SWARM_NODE_NAME")
     asker = Asker(
         address=ask.address,
         key=ask.key,

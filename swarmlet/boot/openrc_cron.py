@@ -163,7 +163,7 @@ class Cron(_Keeper):
         if find_command("crontab") is None or not _is_cron_running():
             hint = "install and start cron, then run the same command again"
             if self.home is not None:
-                hint = f"the same command as root;  or  {hint}"
+                hint = f"run the same command as root;  or  {hint}"
             raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail="cron does not run", hint=hint)
         self._table()
         check_writable(self.file, changes)
@@ -192,7 +192,10 @@ class Cron(_Keeper):
         if done.returncode and not re.search(r"(?i)no crontab|no such file", done.stderr):
             detail = f"this user has no crontab ({complaint(done)})"
             raise error(
-                Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint="the same command as root"
+                Code.NO_SERVICE_MANAGER,
+                program=self.program,
+                detail=detail,
+                hint="run the same command as root",
             )
         return "" if done.returncode else done.stdout
 

@@ -187,7 +187,7 @@ class UserSystemd(Systemd):
     def prepare(self, changes: Changes) -> None:
         """Turn lingering on, and wait for the user's systemd."""
         user = _user()
-        hint = f"sudo loginctl enable-linger {user},  then the same command again"
+        hint = f"sudo loginctl enable-linger {user},  then run the same command again"
         if not lingers(user):
             # logind may note it and fail afterwards, at the start of the user's systemd.
             changes.on_failure(lambda: end_lingering(user))
@@ -198,7 +198,7 @@ class UserSystemd(Systemd):
         until = time.monotonic() + _USERS_S
         while not self._ask("show", "--property=Version"):
             if time.monotonic() > until:
-                detail, hint = f"the systemd of {user} does not answer", "the same command with sudo"
+                detail, hint = f"the systemd of {user} does not answer", "run the same command with sudo"
                 raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint=hint)
             time.sleep(0.2)
         super().prepare(changes)

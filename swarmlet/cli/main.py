@@ -109,7 +109,7 @@ def _catalogued(failure: Exception) -> SwarmletError:
     if isinstance(failure, UnicodeEncodeError):
         # The system passes arguments as bytes; bytes that are no text cannot be sent.
         detail = "an argument is not valid UTF-8 text"
-        return usage_error(detail, "write it in UTF-8")
+        return usage_error(detail, "write the text in UTF-8")
     if isinstance(failure, ModuleNotFoundError) and (module := str(failure.name).split(".")[0]) in PACKAGES:
         return missing_package("this command", module)
     if isinstance(failure, PermissionError) and isinstance(failure.filename, str):

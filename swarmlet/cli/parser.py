@@ -349,7 +349,7 @@ def _unknown(prog: str, word: str, known: Sequence[str]) -> Exception:
         near = f"{prog.partition(' ')[0]} {near}"
     hint = f"did you mean  {near} ?  {prog} --help lists all" if near else f"{prog} --help"
     if typed in {"--yes", "-y"}:
-        hint = "leave it out: this command asks nothing"
+        hint = "leave it out: this command asks for no confirmation"
     kind = "option" if word.startswith("-") else "command"
     return usage_error(f"{prog} does not know the {kind} {typed}", hint)
 

@@ -52,9 +52,9 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
         hint = (
             f"a line of access goes into Swarm(access=LINE) or {ACCESS}, an invitation to  stratoswarm login"
         )
-        raise usage_error("the context is a secret, not a name", hint)
+        raise usage_error("the value given as the context is a secret, not the name of a context", hint)
     if context == LOCAL and not portable.IS_LINUX:
-        detail = f"{portable.NAME} can be no coordinator yet, and no cluster on another machine is chosen"
+        detail = f"{portable.NAME} cannot run a coordinator yet, and no cluster on another machine is chosen"
         hint = f"stratoswarm login INVITATION, or set {ACCESS}"
         if known := context_files.names():
             hint = f"stratoswarm context use {known[0]};  or  {hint}"

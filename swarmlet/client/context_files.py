@@ -181,7 +181,7 @@ def drafted(authority: str, token: str) -> Iterator[Path]:
                     Code.CONTEXT_UNUSABLE,
                     name="new",
                     detail=detail,
-                    hint="let XDG_CONFIG_HOME name a directory on another disk",
+                    hint="set XDG_CONFIG_HOME to a directory on another disk",
                 )
         yield draft
     finally:
@@ -242,5 +242,5 @@ def _writing(name: str) -> Iterator[None]:
         yield
     except OSError as failure:
         detail = f"{failure.filename or directory()}: {(failure.strerror or '?').lower()}"
-        hint = "make room there, or write access; XDG_CONFIG_HOME names another directory"
+        hint = "free some space there, or make it writable; XDG_CONFIG_HOME names another directory"
         raise error(Code.CONTEXT_UNUSABLE, name=name, detail=detail, hint=hint) from None

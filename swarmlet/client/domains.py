@@ -77,7 +77,10 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
         api.workloads.migrate(change.workload_id, MigrateRequest(node=node.name, leave_volumes=True))
     else:
         if before is not None and before.kind is not request("").workloads[0].kind:
-            detail = "the certificates cannot move between an image and a program"
+            detail = (
+                "the certificates cannot move between a proxy that runs from an image and one that"
+                " runs as a program"
+            )
             raise usage_error(detail, _without_certificates(node.name))
         _move(api, home, node.name, request, reporter)
     _deploy(api, request(node.name), reporter)
@@ -108,7 +111,10 @@ def _usual_node(api: Api) -> str:
     if len(local) == 1:
         return local[0]
     if len(names) != 1:
-        detail = f"say to which node the ports 80 and 443 lead: {few(names, 8) or 'none is ready'}"
+        detail = (
+            "name the node to which your router forwards ports 80 and 443:"
+            f" {few(names, 8) or 'none is ready'}"
+        )
         raise usage_error(detail, f"stratoswarm domains on {able[0] if len(able) == 1 else 'NODE'}")
     return names[0]
 
@@ -128,7 +134,9 @@ def _request_for(
 ) -> Callable[[str], DeployRequest]:
     """Return what makes the request for the proxy on a node of some name."""
     if options.image and options.program:
-        raise usage_error("the proxy runs from an image or as a program", "leave --image or --program out")
+        raise usage_error(
+            "the proxy runs from an image or as a program, not both", "leave --image or --program out"
+        )
     given = {name: getattr(options, name) for name in Proxy.__struct_fields__}
     proxy = replace(
         (before and before.proxy) or Proxy(), **{key: one for key, one in given.items() if one is not None}

@@ -85,7 +85,9 @@ def turn_on(
             _write(place.sheet, text)
         try:
             task = api.offsite.prepare(request)
-            reporter.say(f"opens {without_password(place.repository)} and fetches what the folder lacks")
+            reporter.say(
+                f"opening {without_password(place.repository)} and fetching the backups that the folder lacks"
+            )
             for name in filter(BACKUP_NAME.fullmatch, _output_of(api, task).splitlines()):
                 reporter.say(f"fetched {name}")
         except SwarmletError as failure:
@@ -195,7 +197,7 @@ def _content_of(path: str) -> str:
             data = file.read(_MOST_FILE + 1)
         if len(data) <= _MOST_FILE and b"\0" not in data:
             return data.decode().replace("\r\n", "\n").strip()
-        problem = "is not a text of at most 32 KiB"
+        problem = "is not a text file of at most 32 KiB"
     except (OSError, UnicodeDecodeError) as failure:
         problem = f"cannot be read: {(getattr(failure, 'strerror', '') or 'it is no text').lower()}"
     raise usage_error(f"the file {path} {problem}", "name a key or a certificate on this machine")
@@ -221,7 +223,10 @@ def _earlier_keys(place: Place) -> Keys | None:
 def _refuse_copied_sheet(api: Api, sheet: Path, folders: set[str]) -> None:
     for folder in api.deployments.folders().items:
         if folder.name in folders and sheet.resolve().is_relative_to(folder.path):
-            detail = f"{sheet} would be in the folder {folder.name}, and be copied with what it unlocks"
+            detail = (
+                f"{sheet} would be in the folder {folder.name}, and be copied with the backups that it"
+                " unlocks"
+            )
             raise usage_error(detail, "write it elsewhere:  --sheet ~/recovery.txt")
 
 

@@ -59,7 +59,7 @@ def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> Workload
         say=reporter.say,
     )
     if item.state is WorkloadState.PENDING:
-        raise error(Code.NONE_RUNS, workload=item.name, detail=f"no node takes it: {item.reason}")
+        raise error(Code.NONE_RUNS, workload=item.name, detail=f"no node can run the command: {item.reason}")
     if item.state is not WorkloadState.RUNNING:
         raise wait.not_started(item) or error(Code.NONE_RUNS, workload=item.name, detail=item.reason)
     return item
@@ -75,7 +75,7 @@ def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
     if plan is None or app not in {"", plan.requests[0].app}:
         if item and item.spec.together and item.spec.together.after and not no_deps:
             reporter.warn(
-                f"{item.name} is stopped; only in its project's folder are its dependencies started"
+                f"{item.name} is stopped; to start its dependencies, run this command in its project's folder"
             )
         return ref
     request = plan.requests[0]

@@ -152,8 +152,8 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         return unstarted
     serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
     if item.version != expected.version:
-        serves = f"version {item.version} {'serves' if item.running else 'does not run either'}"
-        serves += f" (with {item.spec.image}; versions count deployments)" if item.spec.image else ""
+        serves = f"version {item.version} {'is still running' if item.running else 'does not run either'}"
+        serves += f" (image {item.spec.image})" if item.spec.image else ""
         culprit = item.update and cause_of(item.update).other
         look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
         look = f"stratoswarm {look}"
@@ -270,7 +270,7 @@ def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> Chan
 
 def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
-    runs = f"version {update.version} runs on {update.updated} of {update.wanted}"
+    runs = f"version {update.version} runs on {update.updated} of {update.wanted} replicas"
     if update.obstacle is None:
         watched = " and is watched there first" if update.phase is Phase.CANARY else ""
         kind = cause_of(item).kind
@@ -278,7 +278,7 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         waits = _because(item.reason) if is_silent or item.state is not WorkloadState.RUNNING else ""
         only_tells = item.spec.health and item.spec.health.readiness.only_tells
         if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
-            revert = f"stratoswarm update revert {item.name}  rolls it back now"
+            revert = f"stratoswarm rollback {item.name}  rolls it back now"
             has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
             slow = "migrating data" if has_data else "starting slowly"
             waits += f"; it may be {slow} and has until its deadline;  {revert}"

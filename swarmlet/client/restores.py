@@ -111,7 +111,7 @@ def _opened(path: str, reporter: Reporter) -> Iterator[tuple[str, Archive]]:
         if path == "-" or Path(path).is_fifo():
             raise usage_error(
                 "a backup cannot be read from standard input: it needs a file",
-                "write it into one, and name that",
+                "save the backup to a file, and name that file",
             )
         with Path(path).open("rb") as file:
             yield path, check_archive(file, path, transfers.Progress("checks the backup", reporter))

@@ -130,7 +130,8 @@ def follow(
     if is_deployed and is_updated and not any(one.failure for one in results):
         minutes = PROBATION_MS // 60_000
         reporter.say(
-            f"the update can still fail in the next {minutes} minutes:  stratoswarm problems  shows that"
+            f"the update can still fail in the next {minutes} minutes; if it does,  stratoswarm problems"
+            "  reports it"
         )
 
 
@@ -200,7 +201,9 @@ class _Followed:
             if fewer or moment_s - self._well_since >= status.well_s:
                 return status
             if status.end is End.THROUGH and (item.update is None or item.update.obstacle is None):
-                status = status._replace(said=f"{status.said}; watched for {status.well_s:g} s")
+                status = status._replace(
+                    said=f"{status.said}; checking that it stays up for {status.well_s:g} s"
+                )
         if status.said != self._printed:
             reporter.say(f"{item.name} {status.said}")
         self._printed = status.said

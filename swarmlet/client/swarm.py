@@ -279,7 +279,9 @@ def _workload_fields(
     given: dict[str, Any] = {} if _LIFE & named else {"mode": "batch", "logs": _KEPT}
     if python is not None:
         if isinstance(command, str):
-            raise usage_error("the arguments of a script are a list", 'run(["--all"], python="report.py")')
+            raise usage_error(
+                "the arguments of a script must be a list", 'run(["--all"], python="report.py")'
+            )
         given |= {"kind": "python", "source": os.fspath(python)}
         command = [Path(python).name, *command] if command else ()
     if command:

@@ -74,7 +74,7 @@ def converse(connect: Callable[[], Joined], reporter: Reporter, work: Callable[[
             if failure.code not in AWAY | INTERRUPTED or time.monotonic() >= until:
                 raise
             if not is_announced:
-                reporter.say(f"{failure.what}; continues as soon as it can")
+                reporter.say(f"{failure.what}; the transfer continues as soon as it can")
             is_announced = True
         time.sleep(_RETRY_S)
 

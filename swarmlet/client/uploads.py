@@ -174,7 +174,7 @@ def _refuse_unexecutable(program: str, uploads: Sequence[Local]) -> None:
             continue
         if not portable.mode_of(source, source.stat()) & 0o111:
             hint = portable.how_to_make_executable(shlex.quote(str(source)))
-            raise usage_error(f"{source} is not executable, and it is what runs", hint)
+            raise usage_error(f"{source} is not executable, but it is the program to run", hint)
         return
 
 
@@ -188,7 +188,7 @@ def _program(local: Local) -> tuple[str, ...]:
         file = shlex.quote(local.request.path)
         mend = portable.how_to_make_executable(shlex.quote(local.name))
         hint = f"{mend}, or say what runs it:  {named} sh {file}"
-    raise usage_error(f"{local.name} is {what}, and nothing says what runs there", hint)
+    raise usage_error(f"{local.name} is {what}, and no command was given to run", hint)
 
 
 def look(path: Path, target: str) -> Local:

@@ -260,7 +260,7 @@ def late(seconds: float | None, item: WorkloadView) -> SwarmletError:
         return error(Code.WAIT_OVER, **fields, command="stop")
     # There is a version that works, which no advice may end.
     is_new = item.update.phase in {Phase.CANARY, Phase.ROLLING}
-    return error(Code.WAIT_OVER, **fields, command="update revert" if is_new else "why")
+    return error(Code.WAIT_OVER, **fields, command="rollback" if is_new else "why")
 
 
 def why_failed(item: WorkloadView) -> str:

@@ -221,7 +221,7 @@ def _is_homeless(value: object) -> bool:
 
 
 def _without_home(key: Setting, resolution: Resolution) -> Problem:
-    hint = "this machine does not know that home: write the path out"
+    hint = "this machine does not know that home directory: write the full path"
     origin = resolution.origins[key.field]
     return Problem(origin.name, str(resolution.values[key.field]), origin.kind, key.parser.accepts, hint)
 

@@ -117,7 +117,7 @@ class SwarmCluster(Cluster):
         It returns before new workers have connected. Workers that go hand their data to the others.
         """
         if isinstance(n, bool) or not isinstance(n, int) or n < 0:
-            raise usage_error(f"SwarmCluster cannot have {n!r} workers", "give a whole number from 0")
+            raise usage_error(f"SwarmCluster cannot have {n!r} workers", "give a whole number, 0 or more")
         if self.status != Status.running:
             raise not_started("this SwarmCluster is closed", "start a new one")
         try:
@@ -131,7 +131,7 @@ class SwarmCluster(Cluster):
         most = max(minimum, self._room) if maximum is None else maximum
         if not 0 <= minimum <= most:
             detail = f"SwarmCluster cannot adapt between {minimum} and {most} workers"
-            raise usage_error(detail, "give a minimum from 0, and a maximum that is not below it")
+            raise usage_error(detail, "give a minimum of 0 or more, and a maximum that is not below it")
         return super().adapt(*args, minimum=minimum, maximum=most, **options)
 
     async def scale_down(self, workers: Iterable[str]) -> None:

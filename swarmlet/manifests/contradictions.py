@@ -204,7 +204,7 @@ def _host_network(request: SubmitRequest) -> Iterator[FieldFault]:
             "ports", "network is host: the program opens ports of its device itself", "no ports.host"
         )
     if request.container and request.container.sysctls:
-        detail = "network is host, and settings of the kernel are for a network of its own"
+        detail = "network is host, and kernel settings need a container with its own network"
         yield FieldFault("container.sysctls", detail, "leave sysctls out")
 
 

@@ -43,7 +43,7 @@ def needs_certificate(name: str) -> bool:
 def _unreachable(request: SubmitRequest) -> Iterator[FieldFault]:
     ends = request.mode is None and request.restart is not RestartPolicy.ALWAYS
     if ends or request.mode in {Mode.BATCH, Mode.CRON}:
-        detail = "a domain is for a service, and this runs to its end: let it run all the time"
+        detail = "a domain is for a service, and this workload is a task that exits: let it run all the time"
         yield FieldFault("domains", detail, "--mode service")
     if request.network is Network.NONE:
         detail = "network is none, and no visitor of a domain can reach it: leave one of them out"

@@ -80,7 +80,7 @@ def _from_first_file(
         return _from_compose(project, files, facts)
     if options.for_compose:
         raise usage_error(
-            f"{options.for_compose} is for Compose files, and {name} is none", f"stratoswarm deploy {path}"
+            f"{options.for_compose} is for Compose files, and {name} is not one", f"stratoswarm deploy {path}"
         )
     if len(files.paths) > 1:
         detail = f"{path} is not a Compose file, and no other file can override it"
@@ -88,7 +88,7 @@ def _from_first_file(
     count_workloads(parts_of(parts_of(root).get("workloads")).values(), Budget(), ("files", "volumes"))
     bundle = _from_deploy_file(root, faults, files.folder, prune=options.prune)
     if options.prune and not (bundle.faults or bundle.requests[0].app):
-        detail = f"--prune ends what belongs to the same app, and {name} names none"
+        detail = f"--prune stops other workloads of the same app, and {name} names no app"
         raise usage_error(detail, "write  app: NAME  at the top of the file")
     return bundle
 

@@ -48,7 +48,7 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
         raise invalid_request("; ".join(fault.detail for fault in faults), faults[0].hint)
     if (request.together or request.names) and not app:
         field = "together" if request.together else "names"
-        raise invalid_request(f"{field} is for an app, and this has none", "app: NAME at the top")
+        raise invalid_request(f"{field} needs an app, and the file names none", "app: NAME at the top")
     spec = request.spec(request.name or _generated_name(request, workload_id), app)
     if spec.node_type is not None:  # by the name that nodes use
         spec = msgspec.structs.replace(spec, node_type=parse_class(spec.node_type))
@@ -153,7 +153,7 @@ def output_faults(request: SubmitRequest) -> Iterator[FieldFault]:
             yield FieldFault("outputs_keep_s", detail, "name the files in  outputs  (--outputs PATH)")
         return
     if request.mode not in {None, Mode.BATCH} or request.restart is RestartPolicy.ALWAYS:
-        detail = "outputs (--outputs) is for tasks that end, and this continues"
+        detail = "outputs (--outputs) is for tasks that end, and this workload keeps running"
         yield FieldFault("outputs", detail, "mode: batch; other workloads keep their files in volumes")
     for number, path in enumerate(request.outputs):
         other = next((one for one in request.outputs[:number] if overlap(place_of(one), place_of(path))), "")

@@ -84,7 +84,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     choice = restore_choices.choose(manifest, described, options)
     for sentence in differences_of_copy(described.deployment) if choice.is_copy else ():
         target.say(sentence)
-    target.say(f"{summary.file} has {manifest.name} as of {instant(manifest.made_ms // 1000)}")
+    target.say(f"{summary.file} contains {manifest.name} as of {instant(manifest.made_ms // 1000)}")
     sizes = {tree.name: tree.size for tree in described.volumes}
     request, plan = await _planned(
         target, choice, partial(restore_choices.advice, summary.file, options, sizes)
@@ -93,7 +93,10 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
         restore_choices.refuse_other_application(request, await target.running())
     if (others := sizes.keys() - choice.trees.keys()) and not await _runs(target, request):
         names = few(sorted({*map(short_name, others)}), 5)
-        target.warn(f"the app starts without the backup of {names}: empty, unless a node still has that data")
+        target.warn(
+            f"the app starts without the backup of {names}: those volumes start empty, unless a node still"
+            " has their data"
+        )
     on_nodes = _announce(target, plan, choice, sizes)
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))

@@ -319,7 +319,9 @@ class Contents:
                 break
             yield data
         if size != expected:
-            raise error(Code.TRANSFER_FAILED, detail=f"{os.fsdecode(entry.path)} does not have its size")
+            raise error(
+                Code.TRANSFER_FAILED, detail=f"{os.fsdecode(entry.path)} does not have the expected size"
+            )
 
     def _read_basis(self, digest: bytes) -> bytes:
         data = self._staged.basis.read(digest) if self._staged.basis else b""

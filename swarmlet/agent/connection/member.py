@@ -309,7 +309,7 @@ def trouble_of(end: ev.End, address: str) -> SwarmletError:
     if end.reason == OUTRANKED:
         return error(Code.COORDINATOR_OUTRANKED, address=address)
     if end.reason in CATALOGUE:  # a problem of this device; an interface may still appear, as with a modem
-        return error(end.reason, **{**end.told, "detail": f"{end.detail}; it is waited for"})
+        return error(end.reason, **{**end.told, "detail": f"{end.detail}; the agent waits for it"})
     if end.reason == "refused":
         return _refusal(end, address)
     ending = ending_of(end.reason, end.detail or end.reason, address, in_use=True)

@@ -295,7 +295,9 @@ class Node:
         """Get another version of this agent ready; see :meth:`Updater.serve`."""
         if self.updater is None:
             raise error(
-                Code.NODE_UNREACHABLE, node=self.credentials.memory.name, detail="it leaves the cluster"
+                Code.NODE_UNREACHABLE,
+                node=self.credentials.memory.name,
+                detail="the node is leaving the cluster",
             )
         return self.updater.serve(target)
 

@@ -25,7 +25,7 @@ def add_api(parser: Parser) -> None:
 def api_port(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Open or close the port at once; the coordinator remembers it."""
     if args.state == "off" and args.address:
-        raise usage_error("off takes no address", "stratoswarm cluster api off")
+        raise usage_error("api off takes no address", "stratoswarm cluster api off")
     return switch_api(api, None if args.state == "off" else args.address or "0.0.0.0", render)  # noqa: S104
 
 
@@ -41,7 +41,7 @@ def switch_api(api: Api, address: str | None, render: Renderer) -> Exit:
             else "other machines"
         )
         render.out(f"{who} reach the cluster at {', '.join(port.endpoints)}")
-        render.say("everybody needs a token; next: stratoswarm users invite NAME")
+        render.say("every remote user needs a token; next: stratoswarm users invite NAME")
     else:
         render.out("only this machine uses the cluster; devices stay connected")
     if port.note:

@@ -86,7 +86,9 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise
     render.say(f"every coordinator has {version}" + ("" if names else " or a higher version already"))
     if is_higher(version, __version__):
-        render.say(f"this command's own file stays {__version__}; replace it to get the new commands too")
+        render.say(
+            f"this stratoswarm program stays at version {__version__}; replace it to get the new commands too"
+        )
     if not has_nodes:
         return Exit.DONE
     offered = api.agents.update(replace(nodes, dry_run=True)).version
@@ -103,7 +105,8 @@ def _place(args: argparse.Namespace) -> Path:
         return Path(args.release)
     if not installation.is_one_file():
         raise usage_error(
-            "say which release", "stratoswarm cluster update stratoswarm-VERSION-PROCESSOR.tar.gz"
+            "no release was given to update to",
+            "stratoswarm cluster update stratoswarm-VERSION-PROCESSOR.tar.gz",
         )
     return Path(installation.launcher() or "").parent
 
@@ -195,7 +198,10 @@ def _prepare(
     request = ProgramRequest(tuple(file.release for file in files))
     agents = {release.processor for release in request.releases if release.program == "swarmlet"}
     if missing := [processor for processor in PROCESSORS if processor not in agents]:
-        render.warn(f"the release has no agent for {' and '.join(missing)}: such devices get none from it")
+        render.warn(
+            f"the release has no agent for {' and '.join(missing)}: such devices cannot get their agent from"
+            " it"
+        )
     processors = {status.updates.processor for status in now.programs.values()}
     render.say(f"uploading {request.releases[0].version} to the coordinators")
     for file in files:
@@ -279,10 +285,10 @@ def _give_up_lead(api: Api, now: ProgramList, name: str, version: str, render: R
         raise error(
             Code.COORDINATOR_NEEDED,
             name=name,
-            detail=f"it leads, and {', '.join(others)} did not get {version} yet",
+            detail=f"it is the leader, and {', '.join(others)} did not get {version} yet",
         )
     leader = let_lead(api)
-    render.say(f"{leader} decides now")
+    render.say(f"{leader} is the leader now")
     try:
         has_stopped = _wait(lambda: not _leads_others(_programs(api), leader), SETTLE_S)
     except SwarmletError as failure:

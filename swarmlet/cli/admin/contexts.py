@@ -84,7 +84,7 @@ def add_use(parser: Parser) -> None:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``context rm``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="a context")
+    parser.add_argument("name", metavar="NAME", help="the name of a context")
     parser.set_defaults(run=remove)
 
 

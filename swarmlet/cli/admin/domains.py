@@ -109,7 +109,7 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out("domains are on")
     _tell(listed, render)
     if listed.items:
-        render.say("next: stratoswarm domains  shows them, with their certificates")
+        render.say("next: stratoswarm domains  shows the domains, with their certificates")
     return Exit.DONE
 
 

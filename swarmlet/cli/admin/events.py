@@ -48,7 +48,7 @@ def events(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
     if args.send is not None:
         api.cluster.send_event(EventRequest(text=args.send))
-        render.say("sent; nodes pass it on to each other, which takes some seconds behind NAT")
+        render.say("the event was sent; nodes pass it on to each other, which takes some seconds behind NAT")
         return Exit.DONE
     page = without_next(api.cluster.events(limit=args.limit))
     if args.follow and args.output != "table":

@@ -49,8 +49,8 @@ def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Upload an image of this machine's engine to the cluster."""
     name = short_name(args.image)
     if not is_image_name(name):
-        detail = f"{args.image!r} cannot name an image of the cluster"
-        raise usage_error(detail, "give it a name first:  docker tag IMAGE web")
+        detail = f"{args.image!r} is not a valid name for an image in the cluster"
+        raise usage_error(detail, "give the image a name first:  docker tag IMAGE web")
     api.images.list()  # fails at once if the coordinator does not answer
     view = upload(api, render, started_socket(args.engine), [args.image], name)
     render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")

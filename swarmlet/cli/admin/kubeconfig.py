@@ -102,7 +102,9 @@ def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
             return api.way.token, f"kubectl has your own token ({me.role.value})"
         name = me.name
     elif not name and not is_usual:
-        raise usage_error("--role, --exec and --on are the rights of a user", "--user NAME")
+        raise usage_error(
+            "--role, --exec and --on set the permissions of a user, and no user was named", "--user NAME"
+        )
     elif not name:
         name = _ROBOT
         if all(user.name != name for user in api.users.list().items):

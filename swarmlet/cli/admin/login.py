@@ -70,13 +70,16 @@ def add_login(parser: Parser) -> None:
 def login(args: argparse.Namespace, render: Renderer) -> Exit:
     """Log in to a cluster on another machine, and use it from now on."""
     if args.name == LOCAL or (args.name and not is_node_name(args.name)):
-        detail = f"--name {args.name[:40]!r}: lowercase letters, digits and inner hyphens, and not {LOCAL}"
+        detail = (
+            f"--name {args.name[:40]!r} is not valid: use lowercase letters, digits and inner hyphens,"
+            f" and not {LOCAL}"
+        )
         raise usage_error(detail, "--name home")
     name, role, facts = _by_token(args, render) if args.server else _by_invitation(args, render)
     context_files.choose(name)
     render.out(f"logged in to {facts.cluster} as {facts.user} ({role.value})")
     way_back = f"; for the cluster of this machine: stratoswarm context use {LOCAL}"
-    render.say(f"commands use it from now on{way_back if portable.IS_LINUX else ''}")
+    render.say(f"commands use this cluster from now on{way_back if portable.IS_LINUX else ''}")
     render.say("next: stratoswarm nodes ls")
     return Exit.DONE
 
@@ -167,7 +170,7 @@ def _read(text: str) -> Invitation:
     invitation = read_pasted_invitation(text)
     if invitation is None or not invitation.endpoints:
         detail = "the invitation is incomplete: it was cut off or mistyped"
-        raise usage_error(detail, "copy all of it, from  swarm_user_  to its end")
+        raise usage_error(detail, "copy the whole token, from  swarm_user_  to its end")
     return invitation
 
 
@@ -193,13 +196,15 @@ def token_of(text: str) -> str:
     """
     text = piped_text(pasted_token) if text == "-" else text
     if INVITATION in text:
-        raise usage_error("an invitation says itself where its cluster is", "leave --server and --pin out")
+        raise usage_error(
+            "an invitation already contains the address of its cluster", "leave --server and --pin out"
+        )
     token = pasted_token(text)
     if token is None:
         detail = (
             "the token is incomplete: it was cut off or mistyped" if text.strip() else "the token is empty"
         )
-        raise usage_error(detail, f"copy all of it, from  {TOKEN}  to its end")
+        raise usage_error(detail, f"copy the whole token, from  {TOKEN}  to its end")
     return token
 
 

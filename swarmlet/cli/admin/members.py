@@ -83,7 +83,9 @@ def members(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise usage_error(detail, f"stratoswarm cluster members {args.action}{names}")
     if args.votes_only != (args.action == "add" and bool(args.names)):
         detail = (
-            "--votes-only takes the name of a node" if args.votes_only else "a node gets no more than a vote"
+            "--votes-only takes the name of a node"
+            if args.votes_only
+            else "a node can be added only as a voter"
         )
         hint = "stratoswarm cluster members add NAME --votes-only"
         raise usage_error(detail, hint)
@@ -127,9 +129,9 @@ def _let_vote(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(name)
     others = any(member.part is Part.ONLY_VOTES and member.name != name for member in coordinators.items)
     if is_odd(coordinators) or others:
-        render.say(f"{name} votes as soon as a vote is missing: with two coordinators, or with four")
+        render.say(f"{name} will vote only when a tiebreaker is needed: with two or four coordinators")
     else:
-        render.say(f"{name} votes in a few seconds; to see it: stratoswarm cluster members")
+        render.say(f"{name} starts voting in a few seconds; to check: stratoswarm cluster members")
     return Exit.DONE
 
 
@@ -141,7 +143,9 @@ def _add(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         api.users.add(UserRequest(name=_ROBOT, kind=PrincipalKind.ROBOT, role=Granted.ADMIN))
     invitation, code = new_invitation(api, _ROBOT, INVITED_S)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
-    render.say("run this on the other machine, once, within an hour; it gets all keys of the cluster:")
+    render.say(
+        "run this on the other machine, once, within an hour; that machine gets all keys of the cluster:"
+    )
     render.out(text if args.quiet else f"stratoswarm up --join {text}")
     return Exit.DONE
 
@@ -214,7 +218,9 @@ def let_lead(api: Api, name: str | None = None) -> str:
         if leader not in {previous, ""} or (name and leader and has_left):
             break
     else:
-        raise error(Code.TIMED_OUT, what_waited="another coordinator to decide", seconds=f"{_PATIENCE_S:g}")
+        raise error(
+            Code.TIMED_OUT, what_waited="another coordinator to become the leader", seconds=f"{_PATIENCE_S:g}"
+        )
     if name and leader != name:
         raise error(
             Code.COORDINATOR_UNFIT,

@@ -133,7 +133,7 @@ def follow(view: NodeUpdateView, api: Api, render: Renderer, *, wait: bool) -> N
         render.warn(note)
     if not wait or view.state is not UpdateState.RUNNING:
         return view
-    render.say(f"updating nodes to {view.version}; it continues without this command: {_STATUS}")
+    render.say(f"updating nodes to {view.version}; the update continues without this command: {_STATUS}")
     said = {node.node_uid: node for node in view.nodes if node.progress is Progress.UPDATED}
 
     def has_ended(now: NodeUpdateView) -> bool:

@@ -208,7 +208,9 @@ def rtt(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     row = [view.node, view.to, view.state or "unknown", trip]
     render.emit(view, args.output, table=lambda _wide: (["NODE", "TO", "STATE", "RTT"], [row]), names=list)
     if view.rtt_ms is None:
-        render.say("the node has not measured it yet: it probes another node about every second")
+        render.say(
+            "the node has not measured the round-trip time yet: it probes another node about every second"
+        )
     return Exit.DONE
 
 
@@ -243,12 +245,12 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     if node.profile.volumes:
         names = ", ".join(f"{volume.name} of {volume.workload}" for volume in node.profile.volumes[:5])
         render.warn(
-            f"volumes stay on its disk ({names}); if it joins again, "
-            f"workloads that have no newer data elsewhere reuse them"
+            f"volumes stay on the node's disk ({names}); if it joins again, workloads that have no newer"
+            " data elsewhere reuse them"
         )
     if args.block:
         render.say(
-            f"its hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"
+            f"the node's hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"
         )
 
 
@@ -324,9 +326,9 @@ def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.say(f"{node.was} is now {node.name}")
     if node.workloads:
         render.warn(
-            f"these workloads refer to {node.was} or {node.name}, and now treat it as a different node:"
-            f" {', '.join(node.workloads)}; deploy them with the right name, or undo the rename:"
-            f"  stratoswarm nodes rename {node.name} {node.was}"
+            f"the rename changes where these workloads may run, because they name the node {node.was} or"
+            f" {node.name}: {', '.join(node.workloads)}; deploy them with the right name, or undo the"
+            f" rename:  stratoswarm nodes rename {node.name} {node.was}"
         )
     return Exit.DONE
 

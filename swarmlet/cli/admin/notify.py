@@ -37,14 +37,16 @@ def add_ls(parser: Parser) -> None:
 def add_test(parser: Parser) -> None:
     """Add the options of ``notify test``."""
     add_common(parser)
-    parser.add_argument("name", nargs="*", metavar="NAME", help="a receiver (default: all)")
+    parser.add_argument(
+        "name", nargs="*", metavar="NAME", help="the name of a notification receiver (default: all)"
+    )
     parser.set_defaults(run=send_trials)
 
 
 def add_rm(parser: Parser) -> None:
     """Add the options of ``notify rm``."""
     add_common(parser)
-    parser.add_argument("name", nargs="+", metavar="NAME", help="a receiver")
+    parser.add_argument("name", nargs="+", metavar="NAME", help="the name of a notification receiver")
     parser.set_defaults(run=remove)
 
 

@@ -111,7 +111,7 @@ def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.out(f"{view.node} copies {', '.join(view.folders)} to {view.repository}")
         render.out(_last_copy(view, SystemClock().wall_ms()))
         if view.failure:
-            render.warn(f"the copies are failing: {view.failure}")
+            render.warn(f"the off-site copies are failing: {view.failure}")
             job = f"{OFFSITE_APP}/{NAME}"
             render.advise("next: ", f"stratoswarm logs {job};  to try again now:  stratoswarm trigger {job}")
     return Exit.DONE
@@ -139,7 +139,7 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         f"{view.node} copies {', '.join(view.folders)} there after each backup, with a backup of the cluster"
     )
     render.out(f"wrote {args.sheet}: keep it away from these machines. Without it nobody can restore")
-    render.say("a copy starts now;  stratoswarm offsite  shows when it is done")
+    render.say("an off-site copy starts now;  stratoswarm offsite  shows when it is done")
     return Exit.DONE
 
 

@@ -41,7 +41,8 @@ def discovery(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             "devices without a token may ask to join now; on the device run  swarmlet discover-and-join"
         )
         render.say(
-            "it shows a code and waits for you: stratoswarm nodes pending, stratoswarm nodes approve CODE"
+            "the device shows a code and waits for your approval: stratoswarm nodes pending, stratoswarm"
+            " nodes approve CODE"
         )
     else:
         render.say("devices need a join token now; the cluster refused those that waited for approval")
@@ -70,7 +71,9 @@ def pending(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
                 "a device can claim any name and hardware: approve only a code that you read on the device"
             )
         elif pairings.on:
-            render.say("no device waits; to let one ask, run on it  swarmlet discover-and-join")
+            render.say(
+                "no device waits for approval; to ask to join, a device runs  swarmlet discover-and-join"
+            )
         else:
             render.say(
                 "devices without a token may not ask to join; to let them: stratoswarm cluster discovery on"
@@ -165,7 +168,9 @@ def _compare(pairing: PairingView, render: Renderer) -> None:
     """
     hint = "stratoswarm nodes approve CODE  with the code that the device shows"
     if not sys.stdin.isatty():
-        raise usage_error("to approve an ID you have to compare the codes", hint)
+        raise usage_error(
+            "to approve a device by its ID, you have to compare the codes on the device and here", hint
+        )
     answer = render.ask(f"does {pairing.name} at {pairing.seen} show the code {pairing.code} ? [y/N] ")
     if answer.strip().lower() not in {"y", "yes"}:
         raise usage_error("you did not confirm the code", f"{hint},  or  stratoswarm nodes deny")

@@ -63,7 +63,9 @@ def rotate(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for name in exposed.secrets:
         render.say(f"- the secret {name}: stratoswarm secret set {name}")
     for name in exposed.workloads:
-        render.say(f"- the environment of {name}: run or deploy it again with new values")
+        render.say(
+            f"- the environment variables of the workload {name}: run or deploy it again with new values"
+        )
     render.say("next: stratoswarm cluster backup FILE, since older backups do not have the new key")
     return Exit.DONE
 
@@ -75,14 +77,16 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             "do not pass a secret as an argument: other users can see arguments, and your shell history"
             " keeps them"
         )
-        raise usage_error(detail, f"stratoswarm secret set {args.name}  asks for it")
+        raise usage_error(detail, f"stratoswarm secret set {args.name}  asks for the value")
     if args.argument and args.file not in {None, "-"}:
         raise _unfit("both - and --file name the value")
     args.name = _without_address(args.name)
     value = _value(args.file, args.name)
     host = args.name.removeprefix(REGISTRY)
     if value.endswith(b"\n") and value.count(b"\n") == 1 and host == args.name:
-        render.warn("the value ends with a line break, which is part of it; without one:  printf %s VALUE")
+        render.warn(
+            "the value ends with a line break, which is stored too; to avoid that, use:  printf %s VALUE"
+        )
     request = SecretRequest(value=value, update=not args.no_update)
     secret = api.secrets.put(args.name, request)
     render.out(f"{secret.name} is set")
@@ -90,7 +94,10 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.say(f"{', '.join(secret.updated)} will be updated with the new value")
         render.say(f"next: stratoswarm update status {secret.updated[0]}")
     elif host != args.name:
-        render.say(f"nodes pull images from {host} with it, for workloads that you run or deploy from now on")
+        render.say(
+            f"nodes pull images from {host} with this secret, for workloads that you run or deploy from now"
+            " on"
+        )
     elif not secret.used_by:
         render.say(f"next: stratoswarm run --secret {secret.name} IMAGE, which finds it in $SWARM_SECRETS")
     return Exit.DONE

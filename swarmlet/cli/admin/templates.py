@@ -90,7 +90,7 @@ def use(args: argparse.Namespace, render: Renderer) -> Exit:
     try:
         if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
             hint = f"stratoswarm template use {template.name} ANOTHER_FOLDER"
-            raise usage_error(f"{folder} is there and not empty", hint)
+            raise usage_error(f"{folder} already exists and is not empty", hint)
         for path, file in files_below(template):
             target = folder / path
             target.parent.mkdir(parents=True, exist_ok=True)

@@ -59,8 +59,8 @@ def add_create(parser: Parser) -> None:
         "--uses",
         type=whole,
         metavar="N",
-        help="how many devices may join with the token (1); with --ephemeral, how many at a time (default:"
-        " 10)",
+        help="how many devices may join with the token (default: 1); with --ephemeral, how many at a time"
+        " (default: 10)",
     )
     _add_group_options(parser)
     parser.add_argument(
@@ -212,9 +212,9 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
     else:
         render.say(f"on a device with Linux ({', '.join(minted.installer.processors)}) paste this line:")
         render.say(f"  {join_command.curl(minted.installer, token)}")
-        render.say("where it has no curl:")
+        render.say("if the device has no curl:")
         render.say(f"  {join_command.wget(minted.installer, token)}")
-        render.say("where it has swarmlet or Docker, one of these works too:")
+        render.say("if the device has swarmlet or Docker, one of these works too:")
     render.say(f"  swarmlet join --token {token}")
     socket = "docker" in minted.allow
     render.say(f"  {recipes.DOCKER_RUN} \\")
@@ -361,5 +361,5 @@ def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     )
     if token.nodes and not args.cascade:
         names = ", ".join(node.name for node in token.nodes)
-        render.say(f"these nodes joined with it and stay: {names}; to remove them too, add --cascade")
+        render.say(f"these nodes joined with the token and stay: {names}; to remove them too, add --cascade")
     return Exit.DONE

@@ -148,14 +148,15 @@ def link(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     invitation, code = new_invitation(api, user.name, lasts_s)
     address = f"https://{invitation.endpoints[0]}/#i={base64.urlsafe_b64encode(code).decode().rstrip('=')}"
     render.say(
-        f"open this there, once, within an hour; that browser is {user.name} ({user.role.value}) then:"
+        f"open this link on the other device, once, within an hour; it signs that browser in as {user.name}"
+        f" ({user.role.value}):"
     )
     render.out(address)
     if not args.quiet:
         render.draw(drawing(address))
     if invitation.pin:
         render.say("the browser warns of the cluster's own certificate: choose Advanced, then Proceed")
-    render.say(f"to end it: stratoswarm users rm {user.name}")
+    render.say(f"to revoke that access: stratoswarm users rm {user.name}")
     return Exit.DONE
 
 
@@ -233,7 +234,9 @@ class Forwards:
         connect()[0].close()
         if target not in self._ports:
             if len(self._ports) >= _MOST_FORWARDS:
-                raise invalid_request(f"{_MOST_FORWARDS} ports are forwarded already", "stratoswarm ui")
+                raise invalid_request(
+                    f"{_MOST_FORWARDS} ports are forwarded already, which is the limit", "stratoswarm ui"
+                )
             listener = _listener(0)
             listener.listen(128)
             self._ports[target] = listener.getsockname()[1]

@@ -220,7 +220,7 @@ def token(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     access = access_text(credential.endpoints, credential.pin, text)
     render.out(access if args.access else text)
     until = instant(credential.expires_ms)
-    render.say(f"{user.name} ({user.role.value}) can use it until {until}; it is not shown again")
+    render.say(f"{user.name} ({user.role.value}) can use this token until {until}; it is not shown again")
     if credential.endpoints and not args.access:
         if sys.stdout.isatty():  # a script that captures the token may log all else
             render.say(f"for Python and commands on another machine:  export STRATOSWARM_ACCESS={access}")

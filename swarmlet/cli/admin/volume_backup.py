@@ -130,5 +130,7 @@ def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
     if not path.parent.is_dir():
         raise usage_error(f"there is no folder {path.parent}", f"mkdir -p {path.parent}")
     if args.keep and not is_folder:
-        raise usage_error("--keep counts the backups in a folder", f"name the folder:  {path.parent}/")
+        raise usage_error(
+            "--keep needs a folder of backups as the target, not a file", f"name the folder:  {path.parent}/"
+        )
     return path

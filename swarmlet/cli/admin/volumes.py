@@ -80,7 +80,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for node, why in volumes.silent.items():
         render.say(f"{node} was not asked ({why}): its volumes are shown as last reported")
     for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
-        render.warn(f"{name} is not where it was")
+        render.warn(f"the volume {name} is missing from its node")
         render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
     for volume in (one for one in volumes.items if one.leftover and args.output in ("table", "wide")):
         command = f"stratoswarm volume rm {_full_name(volume)} --node {volume.node}"

@@ -271,9 +271,9 @@ def _leave(config: Config, render: Renderer, *, force: bool) -> None:
         render.out(result.node)
     notice = "the cluster knows" if result.told else "the cluster did not answer and still lists this node"
     if result.node is None:
-        render.say(f"removed the damaged identity; work that still runs here was left running; {notice}")
+        render.say(f"removed the damaged identity; workloads on this device were left running; {notice}")
     else:
-        render.say(f"this device has left the cluster and removed its identity and its work; {notice}")
+        render.say(f"this device has left the cluster and removed its identity and its workloads; {notice}")
     if result.detail:
         render.warn(result.detail)
     if contained():

@@ -56,7 +56,9 @@ _OF_CONTAINER: Final = "/opt/swarmlet"
 def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
     """Make the machine start this device's node at boot, and start it now; ``join`` makes a new one."""
     if args.once:
-        raise usage_error("--once ends after the join, and --at-boot continues", "leave one of them out")
+        raise usage_error(
+            "--once exits after joining, but --at-boot keeps the agent running", "leave one of them out"
+        )
     found, typed = _node(args), at_boot.typed(NODE, args)
     if found.uid != os.geteuid():
         return at_boot.as_owner(NODE, found, typed, render)
@@ -219,7 +221,7 @@ def _is_up(directory: str) -> bool:
 
 def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -> None:
     if status is None:
-        render.warn("the agent runs and does not answer yet; to look at it: swarmlet status")
+        render.warn("the agent is running but does not answer yet; to check it: swarmlet status")
         return
     who = f"{status.node} of the cluster {status.cluster}"
     if is_member:
@@ -231,6 +233,6 @@ def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -
     if not status.connected:
         render.warn(f"the agent is not connected yet, and keeps trying: {status.connection.why}")
     elif is_member:
-        render.say("it is connected and accepts work")
+        render.say("the node is connected and accepts work")
     else:
         render.say(f"[6/6] {'ready':<11} accepting work as {who}")

@@ -65,7 +65,7 @@ def discover(args: argparse.Namespace, render: Renderer) -> Exit:
     _narrate(view, render)
     if view.usable:
         if not expected.pins:
-            render.say("compare the key with the one of  stratoswarm cluster status")
+            render.say("compare the key with the one that  stratoswarm cluster status  shows")
         return Exit.DONE
     return Exit.NOT_FOUND
 

@@ -77,7 +77,8 @@ def _warn_of_hidden(manager: Manager, config: Config, render: Renderer) -> None:
     """Warn when the service cannot see what the checks have found, which run outside it."""
     if what := manager.hides(Needs(devices=bool(config.devices), paths=config.readable_dirs)):
         render.warn(
-            f"its unit hides the {what} that the settings name; next: {sudo()}{at_boot(manager.program)}"
+            f"the agent's systemd unit hides the {what} that the settings name; next:"
+            f" {sudo()}{at_boot(manager.program)}"
         )
 
 

@@ -48,7 +48,7 @@ def add_share(parser: Parser) -> None:
         "folders",
         nargs="*",
         metavar="[NAME=]PATH[:ro]",
-        help="a folder to share, with :ro read-only; without any, list the shared folders",
+        help="a folder to share (add :ro for read-only); without any, list the shared folders",
     )
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=share)
@@ -66,7 +66,12 @@ def add_unshare(parser: Parser) -> None:
 def add_privileged(parser: Parser) -> None:
     """Add the options of ``privileged``."""
     _add_options(parser)
-    parser.add_argument("state", nargs="?", choices=("on", "off"), help="omit it to show the current setting")
+    parser.add_argument(
+        "state",
+        nargs="?",
+        choices=("on", "off"),
+        help="whether to allow privileged apps; omit it to show the current setting",
+    )
     parser.set_defaults(run=privileged)
 
 
@@ -127,7 +132,9 @@ def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
     with sharing.changing(config.data_dir) as kept:
         now = _change(config, replace(kept, privileged=wanted))
     if now.privileged != wanted:
-        raise usage_error("the setting SWARM_PRIVILEGED says otherwise", "remove it, and restart the agent")
+        raise usage_error(
+            "the setting SWARM_PRIVILEGED overrides this command", "remove it, and restart the agent"
+        )
     if wanted:
         render.say("administrators of the cluster may now run privileged apps here, which amounts to root")
         render.say("next: stratoswarm deploy --privileged")

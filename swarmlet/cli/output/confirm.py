@@ -24,7 +24,7 @@ def agree(consequence: str, question: str, otherwise: str, api: Api, render: Ren
     """
     where = f" in the context {api.context}" if api.context else ""
     if not sys.stdin.isatty():
-        raise usage_error(consequence + where, "--yes  says that you want that")
+        raise usage_error(consequence + where, "add  --yes  to confirm")
     answer = render.ask(f"{question}{where} ? [y/N] ")
     if answer.strip().lower() not in {"y", "yes"}:
         raise usage_error("you did not agree", otherwise)

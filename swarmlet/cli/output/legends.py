@@ -15,7 +15,7 @@ _MEANINGS: Final = {
     "FROM": "FROM lease: the coordinator detected the event from the node's heartbeats; FROM gossip: other"
     " nodes reported it",
     "EPOCH": "EPOCH counts how often the replica was given to a node",
-    "VERSION": "a VERSION counts the deployments of the workload; it is not the tag of its image",
+    "VERSION": "VERSION is the workload's revision number (1, 2, 3, ...), not the tag of its image",
     "LIMIT": "LIMIT is the memory limit of the replica (--memory)",
     "points": "the numbers are points: of the nodes that fit, the one with the most gets the replica",
 }

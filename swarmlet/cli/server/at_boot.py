@@ -179,7 +179,7 @@ def start(manager: Manager, directory: str, args: argparse.Namespace, render: Re
     stored = _stored(manager)
     if stored.then(at_boot.typed(CLUSTER, args)) != stored.then(Given({})):
         detail = f"{manager.name} runs this cluster, with the settings in {manager.settings}"
-        raise usage_error(detail, "to change them, the same command with --at-boot")
+        raise usage_error(detail, "to change them, run the same command with --at-boot")
     if args.accept_clock or args.join:
         installed.take_back(directory)
     founded = steps.prepare()
@@ -209,9 +209,11 @@ def uninstall(manager: Manager, directory: str, render: Renderer) -> None:
     installed.take_back(directory)
     log_out(render)
     os.sync()
-    render.say("it does not start at boot any more: its service is removed, its data and the program stay")
+    render.say(
+        "the cluster does not start at boot any more: its service is removed, its data and the program stay"
+    )
     if settings := " ".join(f"{name}={text}" for name, text in variables.items()):
-        render.say(f"its settings were: {settings}")
+        render.say(f"the service's settings were: {settings}")
 
 
 def log_out(render: Renderer) -> None:

@@ -31,9 +31,10 @@ GOSSIPED_MS = 7 * 86_400_000
 #: Seconds for which a backup waits for the coordinator to name its addresses.
 _ASKING_S = 3.0
 _NODE_MOVES = (
-    "- the node beside the backed up coordinator runs here now, under its old name; an agent that stayed on"
-    " that machine ends with its work (SWL-216), and can join as a new node. Its volumes are not in this"
-    " backup: apps that had data there wait for  stratoswarm volume restore"
+    "- the node beside the backed up coordinator runs here now, under its old name; an agent that"
+    " stayed on that machine stops, as do its workloads (SWL-216), and can join as a new node."
+    " Its volumes are not in this backup: apps that had data there wait for  stratoswarm volume"
+    " restore"
 )
 _TRIAL = (
     "- this is a test restore: no node will connect to it; start it, check it, stop it, and delete the"
@@ -152,7 +153,7 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
     if restored.missing:
         render.say(
             f"- {restored.missing} file(s) of images and workloads are not in the backup: push your images"
-            " again (stratoswarm image push), and deploy again what brought files"
+            " again (stratoswarm image push), and redeploy the workloads that uploaded files"
         )
     for line in (_TRIAL,) if args.trial else _about(manifest.made_ms, now_ms):
         render.say(line)

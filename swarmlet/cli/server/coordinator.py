@@ -177,7 +177,7 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
     record = Record(config.data_dir)
     manager = None if is_kept() else service_of(_NAME, config.data_dir)
     if _types_api(args) and _is_running(record):
-        render.say("the cluster runs already; of this command only --api applies")
+        render.say("the cluster runs already; all options except --api are ignored")
         return switch_api(Api(socket_of(config.data_dir)), config.api, render)
     _refuse_running(record, render)
     if manager is not None:
@@ -229,12 +229,12 @@ def _refuse_running(record: Record, render: Renderer) -> None:
         record.check()
     except SwarmletError as failure:
         if failure.code == Code.ALREADY_RUNNING and (end := read_end(Path(record.directory))):
-            render.say("only the node of this machine runs")
+            render.say("only the node of this machine runs; its coordinator has stopped")
             raise end from None
         if (
             failure.code == Code.ALREADY_RUNNING
         ):  # people type  up -d  for an application, as with Docker Compose
-            render.say("the cluster runs already; an app starts by  stratoswarm deploy")
+            render.say("the cluster runs already; to start an app, run  stratoswarm deploy")
         raise
 
 
@@ -339,7 +339,7 @@ def _welcome(
     _announce(args, cluster, api, render, founded=founded and not args.no_invitation)
     if (context := meant(args)) != LOCAL:
         step = f"unset {ACCESS} {ACCESS}_FILE" if context == ACCESS else f"stratoswarm context use {LOCAL}"
-        render.warn(f"commands here are for the context {context}; next: {step}")
+        render.warn(f"your commands still go to the context {context}, not to this cluster; next: {step}")
     if not args.no_invitation:
         _say_when_it_ends(args, render)
 

@@ -50,7 +50,8 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
     request = _request(config, _own_host(endpoint), machine_name())
     entered = api.coordinators.add(request)
     render.say(
-        f"this machine becomes the coordinator {entered.name} of {entered.cluster}; fetching everything ..."
+        f"this machine becomes the coordinator {entered.name} of {entered.cluster}; fetching the cluster's"
+        " data ..."
     )
     own = Own(entered.number, entered.name)
     try:

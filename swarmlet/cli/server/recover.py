@@ -24,7 +24,9 @@ def add_recover(parser: Parser) -> None:
     """Add the arguments of ``cluster recover``."""
     add_common(parser)
     parser.add_argument(
-        "--confirm", metavar="CLUSTER", help="the cluster's name, which the command asks for otherwise"
+        "--confirm",
+        metavar="CLUSTER",
+        help="confirm with the cluster's name, instead of typing it at the prompt",
     )
     parser.set_defaults(run=recover)
 
@@ -46,16 +48,16 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
     if state.outranked_by is not None:
         later = state.outranked_by
         render.say(
-            f"- it was restored on {later.machine} at {instant(later.at_ms)}: stop the coordinator there"
-            " first; what that one has recorded since is lost"
+            f"- the cluster was restored on {later.machine} at {instant(later.at_ms)}: stop the coordinator"
+            " there first; what that one has recorded since is lost"
         )
     if state.others:
         names = ", ".join(state.others)
         render.say(
-            f"- if others of {names} are left, run this command there too: continue on the machine with the"
-            " most records"
+            f"- if any of the coordinators {names} still exist, run this command there too: continue on the"
+            " machine with the most records"
         )
-        render.say(f"- never start {names} again: nodes refuse them from now on; delete what they have")
+        render.say(f"- never start {names} again: nodes refuse them from now on; delete their cluster data")
     _confirm(args.confirm, state.cluster, render)
     try:
         go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{coordinator_paths.NODE}"))
@@ -63,7 +65,7 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
         if failure.code != Code.ALREADY_RUNNING:
             raise
         detail = "the coordinator of this machine still runs"
-        hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then the same command again"
+        hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then run the same command again"
         raise usage_error(detail, hint) from None
     render.out(f"{state.cluster} has one coordinator, this one")
     first = "stratoswarm down, " if Record(directory).keeper() else ""  # up  may still run the node
@@ -94,7 +96,10 @@ def _confirm(typed: str | None, cluster: str, render: Renderer) -> None:
     """
     if typed is None:
         if not sys.stdin.isatty():
-            raise usage_error("nobody can be asked", f"--confirm {cluster}")
+            raise usage_error(
+                "the recovery needs your confirmation, and there is no terminal to ask in",
+                f"--confirm {cluster}",
+            )
         typed = render.ask(f"to continue alone from there, type the cluster's name ({cluster}): ").strip()
     if typed != cluster:
         raise usage_error(f"the cluster is called {cluster}", "type its name to continue")

@@ -29,7 +29,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     """
     if pid := installed.holder(CLUSTER, directory):
         detail = f"the coordinator of {directory} runs (process {pid}), and  up  did not start it"
-        raise usage_error(detail, "stop it where it was started, then the same command again")
+        raise usage_error(detail, "stop it where it was started, then run the same command again")
     removed = []
     if manager is not None:
         manager.uninstall()
@@ -50,15 +50,15 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     os.sync()
     render.say(f"removed {', '.join(removed)}" if removed else "nothing was removed")
     if users:
-        render.say(f"kept the program, which runs what is in {' and in '.join(users)}")
+        render.say(f"kept the program, which is still needed for what runs in {' and in '.join(users)}")
     elif installation.launcher() is None:
         render.say(f"pip installed the program; to remove it:  {uninstall_command()}")
     if os.geteuid() and managers.installed(CLUSTER, None) is not None:
-        render.say("root has a cluster as a service; to uninstall that one, the same command with sudo")
+        render.say("root has a cluster as a service; to uninstall that one, run the same command with sudo")
     if installed.has_data(CLUSTER, directory):
         command = sudo(os.geteuid()) + deletion(directory)
         render.say(
-            f"the cluster's keys and data stay in {directory}; to delete all in it permanently:  {command}"
+            f"the cluster's keys and data stay in {directory}; to delete all of it permanently:  {command}"
         )
 
 

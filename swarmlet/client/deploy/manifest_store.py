@@ -33,7 +33,7 @@ class ObjectStore:
         manifests = self._manifests
         if others := sorted(map(str, manifests.stored_uses)):
             self._reporter.say(
-                f"uses {few(others, 5)} of the cluster; --prune removes what earlier files had"
+                f"the deployment uses {few(others, 5)} of the cluster; --prune removes what earlier files had"
             )
         for namespace in () if dry_run else sorted(manifests.namespaces - {item.app for item in requests}):
             self._deploy(manifests.whole(DeployRequest(app=namespace, workloads=())))
@@ -43,7 +43,7 @@ class ObjectStore:
         """Deploy a namespace; its workloads that come from other files are only named."""
         view = self._deploy(request)
         for key in self._manifests.idle(view.app):
-            self._reporter.say(f"{key} has no replicas or is suspended: nothing of it runs")
+            self._reporter.say(f"{key} has no replicas or is suspended: none of its pods run")
         items, others = [], []
         for item in view.items:
             if item.change is not Change.GONE:

@@ -102,7 +102,7 @@ def without_nodes(api: Api, beginning: str) -> SwarmletError:
         if node.profile.python_closed:
             detail += f"; on {node.name}, {explained(node.profile.python_closed)}"
             return error(Code.NO_PACKAGES, detail=detail, hint=f"stratoswarm nodes inspect {node.name}")
-    hint = "join one, or change the constraints;  stratoswarm nodes ls -o wide  shows the nodes"
+    hint = "join a suitable node, or change the constraints;  stratoswarm nodes ls -o wide  shows the nodes"
     return error(Code.NO_PACKAGES, detail=detail, hint=hint)
 
 

@@ -88,7 +88,7 @@ def find() -> str:
         check = subprocess.run([interpreter, "-c", "import pip"], capture_output=True, check=False)
         if check.returncode == 0:
             return interpreter
-    detail = "requirements need pip on this machine, and it is not there"
+    detail = "requirements need pip on this machine, and pip is not installed"
     raise error(
         Code.NO_PACKAGES, detail=detail, hint="apt install python3-pip, or  python3 -m ensurepip --user"
     )

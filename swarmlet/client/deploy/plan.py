@@ -303,7 +303,10 @@ def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> De
     for warning in losses(zip(request.workloads, workloads, strict=True)):
         reporter.warn(warning)
     if names := sorted({name for names in (request.unquoted or {}).values() for name in names}):
-        reporter.warn(f"{few(names, 5)}: as written with this coordinator, though Compose reads True as true")
+        reporter.warn(
+            f"{few(names, 5)}: this older coordinator keeps unquoted values as written, though Compose reads"
+            " True as true"
+        )
     return replace(request, workloads=tuple(workloads), unquoted=UNSET)
 
 
@@ -330,7 +333,9 @@ def _built(plan: Plan, request: DeployRequest) -> DeployRequest:
     request = with_images(api, plan.reporter, request, {**plan.bundle.builds, **certain}, folder)
     unknown = [name for name in spare if name not in needed]
     if unknown and request.dry_run:
-        plan.reporter.say(f"{few(unknown, 5)} would be built if no registry has the image")
+        plan.reporter.say(
+            f"a real deploy would try to pull {few(unknown, 5)}, and build any image that no registry has"
+        )
     elif unknown:
         trial = replace(request, new_secrets=kept_secrets.changed(api, plan.bundle.secrets))
         missing = image_fetch.missing_images(api, trial, plan.reporter, plan.options.timeout_s)

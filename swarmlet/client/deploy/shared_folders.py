@@ -28,8 +28,8 @@ def with_copies(
     """
     if not later:
         reporter.warn(
-            "--use-shared has nothing to switch: no volume of the app stands where the file names a shared"
-            " folder by its absolute path"
+            "--use-shared has nothing to switch: no volume of the app replaces a shared folder that the"
+            " file mounts by its absolute path"
         )
     known, left_out = [one.host_path for one in later], {*map(posixpath.normpath, no_copy)}
     for path in sorted(left_out.difference(known)) if known else ():

@@ -76,7 +76,7 @@ class Adoption:
             reporter.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
         if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
             reporter.warn(
-                f"{few(others, 5)} of the project will be stopped too, and is not in what is deployed"
+                f"{few(others, 5)} of the project will be stopped too, and is not part of this deployment"
             )
 
     @property
@@ -96,7 +96,9 @@ class Adoption:
                 self._reporter.say(f"the data of {self._app} is copied while Compose runs it")
                 self._send(readers, ahead=True)
             try:
-                self._reporter.say(f"Compose's {self._app} is stopped; what changed follows")
+                self._reporter.say(
+                    f"Compose's {self._app} is stopped; copying the data that changed meanwhile"
+                )
                 for container in reversed(self._running):
                     self._engine.stop(container)
                 self._send(readers, ahead=False)
@@ -134,13 +136,15 @@ class Adoption:
                 unsure += [image] if ran.may_be_built else []
                 yield Finding(spec.name, image, ran.digest, is_new=True)
             elif not ran.is_meant and short_name(ran.name) != short_name(image):
-                self._reporter.warn(f"Compose ran {spec.name} with {ran.name}; its data goes to {image}")
+                self._reporter.warn(
+                    f"Compose ran {spec.name} with {ran.name}; its data will now be used by {image}"
+                )
             elif not ran.is_meant and "@" not in image:
                 raise error(Code.COMPOSE_IMAGE_MOVED, name=spec.name, image=image)
         if unsure:
             self._reporter.say(
-                f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}."
-                " Later builds of one that you made yourself need  stratoswarm image push IMAGE  and a deploy"
+                f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}. If you"
+                " rebuild one of them, run  stratoswarm image push IMAGE  and deploy again"
             )
 
     def _send(self, readers: Sequence[Callable[..., Iterator[Item]]], *, ahead: bool) -> None:

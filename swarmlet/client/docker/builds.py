@@ -198,7 +198,10 @@ def _build_for_all(
     builder = find_builder()
     if builder is None:
         raise error(
-            Code.BUILD_FAILED, name=name, detail="no engine runs here any more", hint="start it again"
+            Code.BUILD_FAILED,
+            name=name,
+            detail="the container engine on this machine has stopped",
+            hint="start it again",
         )
     own = builder.own_platform()
     images, failed, wanted = dict[str, str](), dict[str, str](), build.platforms or platforms or [own]
@@ -216,7 +219,7 @@ def _build_for_all(
         if image and earlier not in {"", image}:
             builder.remove_untagged(earlier)
         if image and not f"{platform_name}/".startswith(f"{(made := builder.platform_of(image))}/"):
-            image, output = "", f"the image that it begins with is for {made}"
+            image, output = "", f"its base image is for {made}"
         (images if image else failed)[platform_name] = image or output
     if not images:
         output = next(iter(failed.values()))

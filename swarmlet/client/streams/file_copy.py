@@ -271,10 +271,10 @@ def usable_sources(sources: Iterable[str]) -> tuple[list[str], list[SwarmletErro
                 refuse_special(Path(source))
             usable.append(source)
         except (FileNotFoundError, NotADirectoryError):
-            refusals.append(usage_error(f"there is no file {source} here", "look at the path"))
+            refusals.append(usage_error(f"there is no file {source} here", "check the path"))
         except OSError as failure:
             detail = f"{source} cannot be read: {(failure.strerror or '').lower()}"
-            refusals.append(usage_error(detail, "look at the path"))
+            refusals.append(usage_error(detail, "check the path"))
         except SwarmletError as refusal:
             refusals.append(refusal)
     return usable, refusals
@@ -290,7 +290,7 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
         return [(source, _own_name(portable.with_slashes(source))) for source in sources]
     if several:
         detail = f"{remote.path} is not a folder in the workload, and there are several files to copy"
-        raise usage_error(detail, "name a folder that is there")
+        raise usage_error(detail, "name a folder that exists")
     name = _own_name(remote.path)
     if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):
         raise remote.lacks_folder(remote.path.rstrip("/"))

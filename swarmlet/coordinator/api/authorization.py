@@ -71,5 +71,7 @@ def _key(route: Route, actor: str, request: web.Request) -> str:
     key = request.headers.get("Idempotency-Key", "")
     if not key or len(key) > MAX_KEY or not (key.isascii() and key.isprintable()):
         detail = f"a change needs an Idempotency-Key of 1 to {MAX_KEY} printable characters"
-        raise invalid_request(detail, "send one random key a change, and the same when you repeat it")
+        raise invalid_request(
+            detail, "send a new random key for each change, and the same key when you retry it"
+        )
     return f"{route.method} {route.path} {actor.removeprefix('uid:')} {key}"

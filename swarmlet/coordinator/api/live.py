@@ -242,7 +242,7 @@ class _Talk:
         elif refusal is not None:
             failure = refusal
         elif len(self._tasks) >= MOST:
-            failure = invalid_request(f"a page watches {MOST} topics at most", "end one of them")
+            failure = invalid_request(f"a connection can watch {MOST} topics at most", "end one of them")
         else:
             showing = self._show_lines(request) if topic is None else self._show_board(request)
             self._tasks[request.id] = asyncio.create_task(self._send(request.id, showing))

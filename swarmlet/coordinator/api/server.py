@@ -192,7 +192,7 @@ async def _handle(request: web.Request, handler: Any) -> web.StreamResponse:
         return _error(failure)
     except web.HTTPRequestEntityTooLarge:
         detail = f"its body is larger than {MAX_BODY} bytes"
-        return _error(invalid_request(detail, "send less"), status=413)
+        return _error(invalid_request(detail, "send a smaller request"), status=413)
     except web.HTTPException as refusal:
         return _error(answers.no_such_route(request.method, request.path), status=refusal.status)
     except ConnectionError:

@@ -44,7 +44,7 @@ def init_cluster(directory: Path, name: str, clock: Clock) -> ClusterRecord:
             when the disk cannot be written, ``SWL-306`` when a coordinator runs there.
     """
     if not (name and name.isprintable() and len(name.encode()) <= MOST_NAME and name == name.strip()):
-        detail = f"{name[:80]!r} cannot name a cluster"
+        detail = f"{name[:80]!r} is not a valid cluster name"
         raise usage_error(detail, f"--name of 1 to {MOST_NAME} bytes of printable text")
     if clock.wall_ms() < _EARLIEST_MS:
         raise error(Code.CLOCK_UNSET, at=instant(clock.wall_ms() // 1000))

@@ -309,7 +309,7 @@ def _catalogue_errors(name: str) -> Iterator[None]:
             detail = f"no room in {tempfile.gettempdir()} or behind the pipe" if piped else "its disk is full"
             hint = "free some space or choose another disk, then run the same command again"
         elif piped:
-            hint = "look why the command behind the pipe ended, then run the same again"
+            hint = "check why the command behind the pipe exited, then run the backup again"
         elif failure.errno == errno.ENOENT:
             hint = f"mkdir -p {Path(name).parent}"
         raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from failure

@@ -46,7 +46,7 @@ async def set_api(context: Context, request: ApiPortRequest) -> ApiPortView:
     """
     services, example = context.services, "stratoswarm cluster api on 0.0.0.0:7947"
     if services.switch_api is None or services.group is not None:
-        detail = "the port stays as it is: several coordinators need it, and a test restore has none"
+        detail = "the API port cannot be changed: several coordinators need it, and a test restore has none"
         raise invalid_request(detail, "stratoswarm users rm NAME  shuts one user out")
     try:
         address = parse_address(request.address, API_PORT) if request.on else None

@@ -129,4 +129,4 @@ def _content_faults(content: Content, spec: WorkloadSpec, unproven: set[str]) ->
 
 def _check(digest: str) -> None:
     if not is_digest(digest):
-        raise invalid_request("the digest is no SHA-256 in hex", "sha256sum FILE")
+        raise invalid_request("the digest is not a SHA-256 in hex", "sha256sum FILE")

@@ -57,6 +57,6 @@ def _check(request: NodeUpdateRequest) -> None:
         except ValueError as fault:
             raise invalid_request(f"window (--window) {fault}", example) from None
     elif request.timezone != "UTC":
-        raise invalid_request("timezone (--timezone) is for a window, and there is none", example)
+        raise invalid_request("timezone (--timezone) needs an update window, and none was given", example)
     if problem := time_zones.unknown(request.timezone):
         raise invalid_request(*problem)

@@ -162,7 +162,7 @@ def _node_list(context: Context, next_page: Next) -> NodeList:
 async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool) -> NodeView:
     """Remove a node; with ``block``, its hardware may not come back until it is allowed."""
     row = await lookup.named_whole(context, ref)
-    hint = f"stratoswarm nodes drain {row.name}  moves it away first"
+    hint = f"stratoswarm nodes drain {row.name}  moves the data away first"
     if row.state is not NodeState.READY:
         hint = (
             f"{row.name} is {row.state}: start it and drain it, or first restore its apps on other nodes:"
@@ -234,7 +234,7 @@ async def set_availability(
     """Let a node take work, take no new work, or give up its work."""
     row = await lookup.member(context, ref)
     if availability is Availability.DRAINING:
-        hint = f"stratoswarm nodes drain {row.name}  takes it along"
+        hint = f"stratoswarm nodes drain {row.name}  moves the data too"
         await volumes.leave(context, row, hint, agreed=leave_volumes)
     await context.writer.apply(
         SetAvailability(

@@ -34,7 +34,7 @@ async def put(context: Context, name: str, request: ReceiverRequest) -> Receiver
         SwarmletError: ``SWL-608`` for a name or a URL that is none.
     """
     if not re.search(CALLED, name):
-        detail = f"a receiver cannot be called {name[:63]!r}: lowercase letters, digits and inner . _ -"
+        detail = f"a receiver cannot be called {name[:63]!r}: use lowercase letters, digits and inner . _ -"
         raise invalid_request(detail, "stratoswarm notify add phone")
     url, services = request.url.strip(), context.services
     checked = await deliver(url, ())

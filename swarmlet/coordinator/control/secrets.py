@@ -40,11 +40,11 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
     now_ms = context.now_ms()
     host = name.removeprefix(REGISTRY)
     if not (re.search(CALLED, name) or (host != name and re.search(_HOST, host))):
-        detail = f"a secret cannot be called {name[:63]!r}: lowercase letters, digits and inner . _ -"
+        detail = f"a secret cannot be called {name[:63]!r}: use lowercase letters, digits and inner . _ -"
         raise invalid_request(detail, "stratoswarm secret set mqtt-password")
     if host != name and not _is_login(request.value):
         detail = f"the login of a registry is one line with  USER:PASSWORD, and the value for {host} is not"
-        raise invalid_request(detail, f"stratoswarm secret set {name}  asks for it")
+        raise invalid_request(detail, f"stratoswarm secret set {name}  asks for the value")
     record = await context.reader.read(queries.secret, name)
     is_same = record is not None and _is_same(context, record, request.value)
     if record is None and request.dry_run:
@@ -103,7 +103,7 @@ async def remove(context: Context, name: str) -> SecretView:
     if domains := domains_with(context, name):
         detail = f"{name} has the certificate of {few(domains, 3)}"
         raise invalid_request(
-            detail, "take  certificate  from that domain and deploy it, or stop its workload"
+            detail, "remove  certificate  from that domain and deploy it, or stop its workload"
         )
     await context.writer.apply(removal_of(context, name))
     return view

@@ -199,9 +199,7 @@ def _requested_units(context: Context, request: MoveRequest, target: NodeRecord)
             f"deploy it, and then move it;  or  stratoswarm volume backup {name} {name}.tar"
             f" && stratoswarm volume restore {name}.tar --to {target.name} --replace"
         )
-        raise invalid_request(
-            f"{name} is stopped, and only what runs can show that it works after a move", hint
-        )
+        raise invalid_request(f"{name} is stopped, and a move can be verified only while it runs", hint)
     row = next((row for row in application.workloads if row.spec.together), None) if application else None
     row = row or lookup.workload(context, request.workload)
     if not row.spec.keeps_volumes:
@@ -214,7 +212,7 @@ def _requested_units(context: Context, request: MoveRequest, target: NodeRecord)
             if node.node_uid != target.node_uid and node.state not in PAST
         )
         earlier = " && ".join(filter(None, (move_plans.removal(unit, node) for node in others)))
-        hint = f"nothing needs to move; its earlier data can go:  {earlier}"
+        hint = f"nothing needs to move; to delete the old copy of its data:  {earlier}"
         raise invalid_request(
             f"{unit.name} is on {target.name} already", hint if earlier else "nothing needs to move"
         )
@@ -225,7 +223,7 @@ async def _drain(context: Context, node: NodeRecord) -> None:
     """Drain a node whose volumes have moved, unless it got new ones meanwhile."""
     cluster = context.services.cluster
     if new := move_plans.units_on(cluster, cluster.nodes[node.node_uid]):
-        detail = f"{new[0].name} has begun on {node.name} meanwhile, with volumes"
+        detail = f"{new[0].name} has started on {node.name} meanwhile, with volumes"
         raise invalid_request(detail, f"stratoswarm nodes drain {node.name}")
     await context.writer.apply(
         SetAvailability(

@@ -118,8 +118,8 @@ def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) ->
             older, name = cluster.called(loss.older_uid), f"{volume.workload}/{volume.name}"
             replica = f" --replica {volume.replica}" if volume.replica else ""
             raise invalid_request(
-                f"{older} has an older copy of {name}, with which the replica might begin",
-                f"stratoswarm volume rm {name} --node {older}{replica}  destroys that first;  stratoswarm"
+                f"{older} has an older copy of {name}, which the replica might start with",
+                f"stratoswarm volume rm {name} --node {older}{replica}  deletes that copy;  stratoswarm"
                 f" migrate {volume.workload} --to {older}{replica} --leave-volumes  continues with it",
             )
 

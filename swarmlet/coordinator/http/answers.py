@@ -60,7 +60,7 @@ def no_such_route(method: str, path: str) -> SwarmletError:
     detail = f"there is no {method[:10]} {path[:100]}"
     if not path.startswith("/v1/"):
         hint = (
-            "the dashboard is at /, the API at /v1/; a proxy has to take its folder off and leave one slash"
+            "the dashboard is at /, the API at /v1/; a proxy has to strip its path prefix and leave one slash"
         )
         return invalid_request(detail, hint)
     return invalid_request(detail, "use the stratoswarm of the same version as the coordinator")

@@ -66,7 +66,7 @@ class Query(dict[str, str]):
         try:
             after = None if cursor is None else order.read(cursor)
         except ValueError:
-            detail = f"after is {str(cursor)[:40]!r}: it may be what  next  of the page before it says"
+            detail = f"after is {str(cursor)[:40]!r}: it has to be the  next  value of the previous page"
             raise invalid_request(detail, "leave it out to begin with the first page") from None
         return RequestedPage(self.number("limit", 1, most), after)
 

@@ -30,7 +30,9 @@ async def read_body(request: web.Request) -> bytes:
     try:
         unpacked = unpacker.decompress(body, most + 1)
     except zlib.error as failure:
-        raise invalid_request(f"the body is no {encoding} ({failure})", "send it unpacked") from None
+        raise invalid_request(
+            f"the body is not valid {encoding} ({failure})", "send it uncompressed"
+        ) from None
     if len(unpacked) > most:
         raise web.HTTPRequestEntityTooLarge(most, len(unpacked))
     return unpacked

@@ -114,7 +114,7 @@ class Minter:
             kind, detail = failure.args
             if kind == "token-claims":
                 hint = "ask for fewer or shorter endpoints, networks and names"
-                raise invalid_request(f"the token cannot hold that: {detail}", hint) from failure
+                raise invalid_request(f"the token cannot hold these options: {detail}", hint) from failure
             raise from_native(kind, detail) from failure
 
     async def _recorded_claims(self, jti: str) -> bytes:

@@ -80,7 +80,7 @@ async def deploy(context: Context, namespace: str, request: ObjectsRequest) -> D
         SwarmletError: Any refusal of the deployment; ``SWL-608`` for an object that kubectl could not read.
     """
     if request.deployment.app != app_of(namespace) or request.deployment.dry_run:
-        detail = "the deployment has to be of the namespace's app, and no dry run"
+        detail = "the deployment has to be for the namespace's app, and cannot be a dry run"
         raise invalid_request(detail, "send a dry run to  /v1/deployments")
     manifests = {key: manifest for key, manifest in _manifests(namespace, request) if _may_use(context, key)}
     async with lock_of(context):

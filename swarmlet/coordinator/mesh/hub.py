@@ -334,7 +334,7 @@ class Hub:
         if key in self._event_keys:
             return
         if self._authority is None:
-            raise error(Code.EVENT_UNTOLD, detail="this cluster does not gossip")
+            raise error(Code.EVENT_UNTOLD, detail="gossip between nodes is turned off in this cluster")
         payload = text.encode()
         if not self._mesh.broadcast(payload):
             raise error(Code.EVENT_UNTOLD, detail=f"it has {len(payload)} bytes and may have 512")

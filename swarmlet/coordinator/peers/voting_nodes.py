@@ -306,7 +306,7 @@ async def chosen(cluster: ClusterState, name: str, clock: Clock) -> str:
         await asyncio.sleep(0.05)
     features = cluster.features.get(uid)
     if features is None or VOTES not in features:
-        absence = "it has not connected since this coordinator decides"
+        absence = "it has not connected since this coordinator became the leader"
         raise error(
             Code.NODE_CANNOT_VOTE,
             name=name,

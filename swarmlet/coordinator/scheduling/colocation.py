@@ -88,7 +88,7 @@ class Applications:
         specs = [(member.spec, member.wanted) for member in members]
         best = best_place(self._cluster, self._pool, specs)
         if best.pick is None:
-            return AppPlacement(None, f"no node has room for all of {app}: {best.reason}")
+            return AppPlacement(None, f"no node can run all of {app}: {best.reason}")
         return AppPlacement(self._cluster.nodes[best.pick.node_uid], runs_on(app))
 
 

@@ -378,7 +378,9 @@ def _is_shared(waiting: QueuedWork) -> bool:
 
 def _not_the_leader() -> SwarmletError:
     return error(
-        Code.NOT_THE_LEADER, leader="another coordinator", api="stratoswarm cluster members  says where"
+        Code.NOT_THE_LEADER,
+        leader="another coordinator",
+        api="stratoswarm cluster members  shows its address",
     )
 
 

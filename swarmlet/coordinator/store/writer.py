@@ -191,7 +191,9 @@ def attempt(db: sqlite3.Connection, work: Callable[[sqlite3.Connection], object]
     except SwarmletError as refusal:
         outcome = refusal
     except sqlite3.IntegrityError as broken:
-        outcome = error(Code.INTERNAL, detail=f"a law of the state would be broken: {broken}")
+        outcome = error(
+            Code.INTERNAL, detail=f"a consistency rule of the cluster database would be broken: {broken}"
+        )
     except sqlite3.Error:
         raise
     except Exception as bug:  # noqa: BLE001 - a bug in one piece of work must not end the writer

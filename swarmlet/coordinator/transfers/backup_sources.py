@@ -194,7 +194,7 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
         try:
             await asyncio.to_thread(scratch.mkdir, 0o700, exist_ok=True)
             file = stack.enter_context(tempfile.TemporaryFile(dir=scratch))
-            job.report("reads the backup")
+            job.report("reading the backup")
             await node_copy.copy(sender, local_end(take), steps.clock, PATIENCE_S)
             name = await in_thread(partial(write, file))
         except OSError as failure:
@@ -204,7 +204,9 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
                 raise
             detail = f"the coordinator has no room for the backup: {failure.fields['detail']}"
             raise invalid_request(
-                detail, "update the agent that shares the folder, which then needs none"
+                detail,
+                "update the agent that shares the folder, so that the restore needs no space on the"
+                " coordinator",
             ) from None
         finally:
             await asyncio.shield(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))

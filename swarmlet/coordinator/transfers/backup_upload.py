@@ -40,7 +40,9 @@ class BackupUpload:
                 detail = (
                     f"the backup has {amount(size)}, and the coordinator's disk has room for {amount(free)}"
                 )
-                raise invalid_request(detail, "stratoswarm volume restore FILE  needs no room there")
+                raise invalid_request(
+                    detail, "stratoswarm volume restore FILE  needs no space on the coordinator"
+                )
             self._file = tempfile.TemporaryFile(dir=self._directory, buffering=0)  # noqa: SIM115 - until drop
         except OSError as failure:
             raise unwritable(str(self._directory), failure) from failure

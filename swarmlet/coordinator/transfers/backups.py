@@ -282,7 +282,8 @@ async def write_into_folder(
     await reserve_folder(steps, archive.name, archive.folder)
     receiver = ReceiveTarget(archive.name, archive.folder)
     for source, sender in sources.items():
-        job.report(f"copying the data on {source}" + ("" if source == lender.name else f" to {lender.name}"))
+        what = "the configuration" if source == COORDINATOR else f"the data on {source}"
+        job.report(f"copying {what}" + ("" if source == lender.name else f" to {lender.name}"))
         async with steps.watching(lender.node_uid, archive.name, job.progress):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
     job.report(f"writing the archive on {lender.name}")

@@ -127,7 +127,7 @@ class Jobs:
         if not (job.view.ended or job.is_cancelled):
             if not job.view.can_cancel:
                 detail = f"{job.view.name} cannot be cancelled now: {job.view.stage}"
-                raise invalid_request(detail, "wait until it has ended")
+                raise invalid_request(detail, "wait until it has finished")
             job.is_cancelled = self._running[job_id].cancel()
         return job
 

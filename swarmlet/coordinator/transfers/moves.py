@@ -75,7 +75,7 @@ class Move:
             if failure.code in _WITH_ADVICE:
                 refusal.fields["instead"] = failure.next
             raise refusal from failure
-        self._job.report(f"{name} begins on {target.name}")
+        self._job.report(f"{name} is starting on {target.name}")
         reason = await self._why_unwell(well)
         if not reason:
             await self._remove_original(source)
@@ -84,7 +84,7 @@ class Move:
         if self._silence():
             raise self._failed(reason, self._while_silent())
         try:
-            self._job.report(f"{name} goes back to {source.name}: {reason}")
+            self._job.report(f"{name} is moving back to {source.name}: {reason}")
             await self._exchange(target, source)
         except SwarmletError as failure:
             state = f"it stays on {target.name} and cannot go back ({failure.what})"
@@ -123,8 +123,8 @@ class Move:
         await pin_images(self._steps, digests)
         for row in map(rows.__getitem__, digests):
             self._job.warn(
-                f"{row.spec.own_name} keeps the image that it ran, though {row.spec.image} means another one"
-                " now;  deploy --pull  updates it"
+                f"{row.spec.own_name} keeps the image that it ran, though {row.spec.image} names a different"
+                " image now;  deploy --pull  updates it"
             )
 
     async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:
@@ -139,7 +139,7 @@ class Move:
         is_back = target is self._source
         async with steps.holding(unit.replicas, f"its data moves to {target.name}"):
             if not is_back:
-                self._job.report(f"{unit.name} has stopped; what changed follows")
+                self._job.report(f"{unit.name} has stopped; copying the data that changed meanwhile")
             await steps.send_to(dict.fromkeys(self._followers(), source.node_uid))
             await self._copy(source, target, Passes.LAST, _STOPPED_S)
             try:

@@ -84,7 +84,12 @@ def refuse_present(
         _, volume, node = present[0]
         to = _name_of(stand_in(cluster, pool, group_of(specs, volume.key[:2]).values(), node))
         fields |= {"away": f"{node.name} is {node.state}", "to": to}
-    raise error(Code.RESTORE_OVER_DATA, volumes=few(sorted(names), 5), hint="say so:  replace", **fields)
+    raise error(
+        Code.RESTORE_OVER_DATA,
+        volumes=few(sorted(names), 5),
+        hint="to overwrite the data, set  replace",
+        **fields,
+    )
 
 
 def stand_in(
@@ -166,7 +171,7 @@ def refuse_parting(
         }
         for key, name in staying.items():
             if name != node.name:
-                detail = f"{key[0]}/{key[2]} would stay on {name}, and its work go to {node.name}"
+                detail = f"{key[0]}/{key[2]} would stay on {name}, while its workload would go to {node.name}"
                 raise invalid_request(detail, "leave out  --to,  or restore all volumes, without  --only")
 
 
@@ -203,7 +208,7 @@ def _node_for(
         demand = total_of((spec, 1) for spec in group.values())
         if wanted is not None and (conflict := unmet(demand.constraints, wanted)):
             detail = f"the constraints in the backup keep {names} off {wanted.name}: {conflict.reason}"
-            raise invalid_request(detail, "restore it to a node that meets them")
+            raise invalid_request(detail, "restore it to a node that meets its constraints")
         if any(pin_of(spec) for spec in group.values()) and wanted is None:
             raise invalid_request(
                 f"no node can take {names}: {node}", "--to NODE  restores it on another node"

@@ -160,7 +160,8 @@ class Steps:
 
         if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
             raise error(
-                Code.TRANSFER_FAILED, detail=f"{self.cluster.called(reachable()[0].workload_id)} does not end"
+                Code.TRANSFER_FAILED,
+                detail=f"{self.cluster.called(reachable()[0].workload_id)} does not stop",
             )
 
     def records(self, replicas: Iterable[Replica]) -> list[AssignmentRecord]:

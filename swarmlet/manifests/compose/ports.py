@@ -112,7 +112,7 @@ def with_proxy_protocol(workload: Value, targets: Collection[Value], faults: lis
         found = [at for at, port in ports.items() if str(port.port) == text_of(target) and not port.is_udp]
         if not found:
             faults.append(
-                target.fault("it may be a TCP port of the container that  ports  publishes, such as 80")
+                target.fault("it has to be a TCP port of the container that  ports  publishes, such as 80")
             )
         for position in found:
             given = asdict(ports[position]) | {"proxy_protocol": "true"}

@@ -62,7 +62,10 @@ def secrets_of(
         name = text_of(entry) or text_of(parts.get("source"))
         top = parts_of(top_secrets.get(name))
         if text_of(top.get("external")) != "true":
-            lacks = f"the secrets at the top of the file lack it:  {name}: {{file: ./{name}.txt}}"
+            lacks = (
+                f"this secret is not defined; add it to the top-level secrets:  {name}:"
+                f" {{file: ./{name}.txt}}"
+            )
             faults.append(entry.fault(lacks))
             continue
         secret = text_of(top.get("name")) or name

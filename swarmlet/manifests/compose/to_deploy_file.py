@@ -233,7 +233,7 @@ def _same_names(workloads: Mapping[str, Value]) -> Iterator[Fault]:
     for name, workload in workloads.items():
         node_name = to_node_name(name) or name
         if node_name in paths:
-            yield workload.fault(f"it would have the name of {paths[node_name]}: {node_name}")
+            yield workload.fault(f"this service would get the same name as {paths[node_name]}: {node_name}")
         paths[node_name] = workload.path
 
 

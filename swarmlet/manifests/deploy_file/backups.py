@@ -19,7 +19,11 @@ def for_all(top: Value | None, faults: list[Fault]) -> Value | None:
         return None
     fields = dict(top.content)
     if command := fields.pop("command", None):
-        faults.append(command.fault("a command runs inside one workload: write it there"))
+        faults.append(
+            command.fault(
+                "a backup command runs inside one workload: move it to the backup settings of that workload"
+            )
+        )
     return top._replace(content=fields)
 
 

@@ -116,7 +116,9 @@ def _run(fields: dict[str, Value], has: Callable[[str], bool]) -> Iterator[Fault
             yield source.fault(f"it has no {MAIN} to run; add one, or say what runs:  command: [SCRIPT.py]")
         fields["command"] = source._replace(content=[source._replace(content=program)])
     elif _first(command).startswith("--"):
-        yield command.fault(f"it begins with the script: [{program}, {_first(command)[:40]}, ...]")
+        yield command.fault(
+            f"the command has to begin with the script: [{program}, {_first(command)[:40]}, ...]"
+        )
 
 
 def _first(command: Value) -> str:

@@ -69,7 +69,7 @@ def _workload(value: Value, local_files: FileSource, faults: list[Fault]) -> Val
             if "command" not in fields and program.executable:
                 fields["command"] = source._replace(content=[source._replace(content=f"./{program.path}")])
             elif "command" not in fields:
-                faults.append(source.fault("say what runs there, such as  command: [./start.sh]"))
+                faults.append(source.fault("add the command to run, such as  command: [./start.sh]"))
                 fields["command"] = source._replace(content="?")
         else:
             fields.setdefault("command", source._replace(content="?"))
@@ -98,7 +98,7 @@ def _volume(volume: Value, local_files: FileSource, faults: list[Fault]) -> Valu
         faults.append(initial.fault(str(wrong)))
         request = None
     if request is not None and not request.unpack and "file" not in fields:
-        faults.append(initial.fault("it has to be a folder, whose content a new volume begins with"))
+        faults.append(initial.fault("it has to be a folder, whose content is copied into a new volume"))
     rest = {name: entry for name, entry in fields.items() if name != "initial"}
     return volume._replace(content=rest if request is None else rest | {"initial": _told(initial, request)})
 
@@ -106,7 +106,9 @@ def _volume(volume: Value, local_files: FileSource, faults: list[Fault]) -> Valu
 def _source(source: Value, local_files: FileSource, faults: list[Fault], *, rooted: bool) -> File | None:
     """Return the program of a workload, which lies in its working directory."""
     if rooted:
-        faults.append(source.fault("an image has its program: files  brings more into the container"))
+        faults.append(
+            source.fault("an image already contains its program: use  files  to add files to the container")
+        )
     elif not isinstance(source.content, str) or not source.content:
         faults.append(source.fault("it has to be a file or a folder, such as ./app"))
     else:

@@ -106,7 +106,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         place = root if workloads is None else workloads
         if not faults or workloads is not None:
             is_map = workloads is None or isinstance(workloads.content, dict)
-            problem = "nothing is asked for" if is_map else "this has to be a map of names"
+            problem = "no workload is defined" if is_map else "this has to be a map of names"
             # Compose's own key, if the file is one of Compose: then the names are often not indented.
             key = "services" if place.path == "services" else "workloads"
             faults.append(
@@ -201,7 +201,9 @@ def _with_replicas(fields: dict[str, Value], faults: list[Fault]) -> dict[str, V
         if _lowered(fields.get("mode")) == "batch":
             fields["replicas"] = fields.pop("count")
         else:
-            faults.append(fields.pop("count").fault("it is for mode: batch; here it is called replicas"))
+            faults.append(
+                fields.pop("count").fault("this field is only for mode: batch; use replicas instead")
+            )
     return fields
 
 
@@ -368,7 +370,7 @@ def _text(value: Value, faults: list[Fault]) -> str:
     if isinstance(value.content, str):
         return value.content
     if value.content is None:
-        faults.append(value.fault('it has no value; an empty text is written ""'))
+        faults.append(value.fault('it has no value; an empty string is written ""'))
     else:
         faults.append(value.fault("it has to be one value, and is a " + _shape(value)))
     return ""

@@ -52,11 +52,13 @@ def _set_resources(draft: Draft) -> None:
         elif name.endswith("/gpu"):
             draft.put("resources.gpus", limit.whole(), limit)
         elif "/" in name:
-            limit.refuse("nodes hand out whole GPUs, and  devices  of a deploy file: leave it out", name)
+            limit.refuse(
+                "nodes provide only whole GPUs, and the  devices  of a deploy file: leave it out", name
+            )
         else:
-            limit.warn("is left out: cpu, memory and GPUs have limits here")
+            limit.warn("is left out: only cpu, memory and GPUs can be limited")
     if resources.at("requests").quiet().entries().keys() - resources.at("limits").entries().keys():
-        resources.at("requests").warn("is left out: only limits count here")
+        resources.at("requests").warn("is left out: Swarmlet uses only resource limits, not requests")
 
 
 def _set_security(draft: Draft) -> None:

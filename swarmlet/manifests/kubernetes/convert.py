@@ -173,7 +173,7 @@ def _first(remarks: Iterable[Remark]) -> tuple[Remark, ...]:
 def _check_names(key: Key, top: Part) -> None:
     metadata = top.at("metadata")
     if not key.name and metadata.at("generateName"):
-        metadata.at("generateName").refuse("the cluster makes up no names: write  name")
+        metadata.at("generateName").refuse("the cluster does not generate names: write  name")
     elif metadata.at("name").required() and not _NAME.match(key.name):
         metadata.at("name").refuse(
             f"{key.name[:40]!r} is not a valid name: it may have a-z, digits and inner . -"
@@ -242,7 +242,7 @@ def _secrets(key: Key, top: Part) -> dict[str, bytes]:
 def _check_claim(spec: Part) -> None:
     spec.at("resources", "requests", "storage").quantity()
     if spec.at("volumeMode").text() == "Block":
-        spec.at("volumeMode").refuse("a volume is a folder: write Filesystem")
+        spec.at("volumeMode").refuse("block volumes are not supported: write Filesystem")
     for name in ("dataSource", "dataSourceRef", "selector", "volumeName"):
         if spec.at(name):
             spec.at(name).warn(f"is left out: {tables.KINDS['PersistentVolume'].row.text}")

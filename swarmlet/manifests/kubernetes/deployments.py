@@ -80,7 +80,7 @@ class Manifests:
             raise usage_error(
                 "these manifests have nothing that runs, and Services, ConfigMaps and claims are parts of"
                 " their workloads here",
-                "deploy them with the manifests of those:  stratoswarm deploy FOLDER",
+                "deploy them together with the manifests of their workloads:  stratoswarm deploy FOLDER",
             )
 
     def _converted(self, facts: Facts, options: LoadOptions) -> dict[Key, Converted]:

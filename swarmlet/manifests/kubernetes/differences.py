@@ -53,11 +53,11 @@ def _of_deadlines(pod: Pod) -> None:
         retries = (job.at("backoffLimitPerIndex") or job.at("backoffLimit")).whole(6)
         if retries or pod.replicas > job.at("parallelism").whole(1):
             of_job.warn(
-                "counts for each try of each task, so the Job may take longer; it holds with  backoffLimit: 0"
-                "  and all tasks in parallel"
+                "applies to each try of each task, so the Job may take longer; it limits the whole Job only"
+                " with  backoffLimit: 0  and all tasks in parallel"
             )
         if own:
-            own.warn("is left out: the Job's value applies")
+            own.warn("is left out: the Job's own activeDeadlineSeconds overrides the pod's")
 
 
 def _of_node(spec: Part) -> None:
@@ -71,7 +71,7 @@ def _of_node(spec: Part) -> None:
         preferred.warn("is left out: any node that fits may be chosen; nodeSelector limits them")
     if any(item.at("tolerationSeconds") for item in spec.at("tolerations").quiet().items()):
         spec.at("tolerations").warn(
-            "tolerationSeconds is left out: the lease of a node decides when pods leave it"
+            "tolerationSeconds is left out: pods leave an offline node when its lease expires"
         )
 
 
@@ -79,11 +79,16 @@ def _of_probes(container: Part) -> None:
     for name in ("livenessProbe", "readinessProbe", "startupProbe"):
         container.at(name).check_known(tables.PROBE)
     if (delay := container.at("readinessProbe", "initialDelaySeconds")).whole():
-        delay.warn("the pod is ready at its first success, also before that; minReadySeconds slows updates")
+        delay.warn(
+            "the pod is ready as soon as the probe succeeds, even before this delay; minReadySeconds slows"
+            " updates"
+        )
     startup = container.at("startupProbe")
     others = [probe for probe in map(container.at, ("livenessProbe", "readinessProbe")) if probe]
     if startup and others and _action(startup) not in map(_action, others):
-        startup.warn("is not run: its times say how long the other probes may fail after a start")
+        startup.warn(
+            "is not run: the probe's timings only set how long the other probes may fail after a start"
+        )
 
 
 def _action(probe: Part) -> list[object]:

@@ -94,7 +94,7 @@ class Draft:
         if present is not None and not lacks(present):
             return ""
         if not options.deployed.is_updated:
-            return "until the coordinator and all agents are of 0.3.0"
+            return "until the coordinator and all agents run 0.3.0 or newer"
         if present is not None:
             if self.pod.key not in options.renewed:
                 return "as it was deployed, until you change the pod with kubectl or create it again"

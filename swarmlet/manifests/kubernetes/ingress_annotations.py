@@ -118,5 +118,5 @@ def _visitors(entry: Part, earlier: tuple[str, ...]) -> tuple[str, ...]:
     elif wrong := next((text for text in visitors if not is_network(text)), ""):
         entry.refuse(f"{wrong[:45]!r} is not an IP address or network: write 192.168.0.0/16")
     elif earlier and set(earlier) != set(visitors):
-        entry.refuse("another annotation lists other visitors: keep one of them")
+        entry.refuse("another annotation lists different client addresses: keep one of them")
     return visitors

@@ -268,7 +268,9 @@ def _own_empty_dir(mount: _Mount) -> None:
         return
     set_scratch_limit(draft)
     if is_in_memory:
-        mount.source.warn("is emptied at each restart of its container; without  medium  it lasts")
+        mount.source.warn(
+            "is emptied at each restart of its container; without  medium  the emptyDir keeps its files"
+        )
     else:
         draft.add("container.scratch_on_disk", mount.path, mount.entry)
 
@@ -299,7 +301,7 @@ def _scratch(mount: _Mount) -> None:
     else:
         _refuse_nested(mount, _sub_paths(draft.pod, mount.name))
     if len(_mounts_in(mount)) > 1:
-        mount.entry.warn("each mount of this emptyDir has other files: mount it once, or use a claim")
+        mount.entry.warn("each mount of this emptyDir gets separate files: mount it once, or use a claim")
     if mount.entry.at("readOnly").flag():
         mount.entry.at("readOnly").warn("is left out: a container may write to its emptyDir")
     draft.add("scratch", mount.path, mount.entry)
@@ -326,7 +328,7 @@ def set_scratch_limit(draft: Draft) -> None:
 def _host_path(mount: _Mount) -> None:
     path = posixpath.normpath(mount.source.at("path").required().text())
     if any(is_in(path, zone) for zone in _TIME_ZONE):
-        mount.source.warn("is left out: set the variable TZ")
+        mount.source.warn("is left out: set the variable TZ to choose the time zone")
     elif path.startswith("/dev/") and mount.path.startswith("/dev/"):
         mount.draft.add("devices", path if path == mount.path else f"{path}:{mount.path}", mount.source)
     else:

@@ -239,7 +239,8 @@ class Namespace:
         service.spec.required().check(tables.SERVICE)
         if not is_node_name(service.key.name):
             service.spec.warn(
-                f"the name {service.key.name[:70]} is not found: it may have 63 of a-z, digits and -"
+                f"the name {service.key.name[:70]} is not found: it may have up to 63 characters of a-z,"
+                " digits and -"
             )
         if service.type == "ExternalName":
             self._check_external(service)
@@ -247,7 +248,8 @@ class Namespace:
         address = service.spec.at("clusterIP")
         if address and not (service.is_headless or is_usable_ip(address.text())):
             address.warn(
-                f"is left out: the cluster chooses one, or takes one of {' or '.join(CHOSEN_CLUSTER_IPS)}"
+                "is left out: the cluster chooses the address, or accepts one in"
+                f" {' or '.join(CHOSEN_CLUSTER_IPS)}"
             )
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason and (service.type == "ClusterIP" or not pods):
@@ -258,7 +260,9 @@ class Namespace:
         if service.type != "ClusterIP":
             _check_published(service, pods)
         if service.ports[MOST_SERVICE_PORTS:]:
-            service.spec.at("ports").warn(f"the name leads to the first {MOST_SERVICE_PORTS} of them alone")
+            service.spec.at("ports").warn(
+                f"only the first {MOST_SERVICE_PORTS} ports can be reached by the Service's name"
+            )
         for port in service.ports:
             _check_port(service, port)
             if holder := self.holder_of(service, port):
@@ -280,7 +284,7 @@ class Namespace:
         if not target or service.type != "ClusterIP":
             return
         if protocol_of(port) and not any(map(self.is_together, pods)):
-            port.warn(f"UDP does not reach {name}: only pods that run together get it by name")
+            port.warn(f"UDP does not reach {name}: UDP by name works only between pods that run together")
         elif target != number and is_direct and any(map(self.is_together, pods)):
             port.warn(
                 f"pods reach it at {name}:{target}, not at {name}:{number}; their variables and arguments"
@@ -290,23 +294,28 @@ class Namespace:
     def _check_external(self, service: Service) -> None:
         host = service.spec.at("externalName")
         if not self.has_addresses:
-            host.warn("is left out until the coordinator and all agents are of 0.3.0")
+            host.warn("is left out until the coordinator and all agents run 0.3.0 or newer")
         elif service.key.name not in self.external_names:
-            host.warn(f"is left out: it may be a host name, and a namespace may have {MOST_EXTERNAL}")
+            host.warn(
+                f"is left out: it has to be a host name, and a namespace may have at most {MOST_EXTERNAL}"
+                " external names"
+            )
 
 
 def _check_published(service: Service, pods: list[Pod]) -> None:
     if pods and service.replica is not None:
         service.spec.at("type").warn("no port is published: only the Service's name can lead to one pod")
     elif pods[1:]:
-        service.spec.at("selector").warn(f"it selects several, and its ports lead to {pods[0].key} alone")
+        service.spec.at("selector").warn(
+            f"the Service selects several workloads, but its ports lead only to {pods[0].key}"
+        )
 
 
 def _check_port(service: Service, port: Part) -> None:
     protocol_of(port)
     service.published(port)
     if service.type == "LoadBalancer" and port.at("nodePort").quiet().whole():
-        port.at("nodePort").warn("is left out: a LoadBalancer publishes its  port  alone")
+        port.at("nodePort").warn("is left out: a LoadBalancer publishes only its  port,  not a nodePort")
     for number in (port.at("port").required(), port.at("nodePort"), port.at("targetPort")):
         if number.text().lstrip("-").isdecimal() and not 0 <= number.whole() <= 65535:
             number.refuse("it may be a port from 1 to 65535")

@@ -99,7 +99,7 @@ def _set_schedule(draft: Draft, spec: Part) -> None:
     draft.put("timezone", spec.at("timeZone").text("UTC"), spec.at("timeZone"))
     policy = spec.at("concurrencyPolicy")
     if policy.choice("Allow", "Forbid", "Replace") == "Replace":
-        policy.refuse("a run is never ended for the next one: write Forbid", "concurrencyPolicy")
+        policy.refuse("a running Job is never stopped for the next one: write Forbid", "concurrencyPolicy")
     elif policy.text() == "Allow":
         policy.warn("runs do not overlap here: one that is due during another is left out")
 
@@ -120,7 +120,9 @@ def _set_update(draft: Draft) -> None:
         draft.put("update.order", "stop-first", strategy)
         draft.put("update.max_unavailable", _ALL, strategy)
     elif way == "OnDelete":
-        strategy.at("type").refuse("a change replaces the replicas: write RollingUpdate", "updateStrategy")
+        strategy.at("type").refuse(
+            "a change always replaces the replicas: write RollingUpdate", "updateStrategy"
+        )
     elif most := strategy.at("rollingUpdate", "maxUnavailable"):
         count = most._replace(value=most.text().removesuffix("%")).whole()
         count = count * pod.replicas // 100 if most.text().endswith("%") else count
@@ -225,7 +227,9 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
     if terms[1:]:
-        required.warn("is left out: constraints have no  or; give the nodes a label, and use nodeSelector")
+        required.warn(
+            "is left out: alternative terms are not supported; give the nodes a label, and use nodeSelector"
+        )
         return
     matches = (term.at(name) for term in terms for name in ("matchExpressions", "matchFields"))
     for condition in (item for match in matches for item in match.items()):
@@ -236,7 +240,7 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
         elif operator in {"In", "Exists"} and not values[1:]:
             yield label, "==", values[0]
         else:
-            condition.warn("is left out: a constraint has one value; use nodeSelector")
+            condition.warn("is left out: a constraint can have only one value; use nodeSelector")
 
 
 # ---- the network
@@ -268,7 +272,7 @@ def _set_together(draft: Draft) -> None:
     if pod.replicas > 1 and (pod.containers[1:] or namespace.why_together(pod)):
         spreading = f'{namespace.why_together(pod)}; the annotation  {tables.TOGETHER}: "false"  spreads them'
         advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
-        _count_of(pod).warn(f"all run on one node: {advice}")
+        _count_of(pod).warn(f"all replicas run on one node: {advice}")
     for service in namespace.services:
         for name in service.names if service.selects(pod) and namespace.has_engine_name(service, pod) else ():
             draft.add("together.names", name, pod.template.at("metadata", "labels"))
@@ -289,7 +293,9 @@ def _set_services(draft: Draft) -> None:
     for service in services[:MOST_SERVICES]:
         draft.add("pod.services", service.entry_for(pod), labels)
     if surplus := [service.key.name for service in services[MOST_SERVICES:]]:
-        labels.warn(f"a pod has {MOST_SERVICES} Services, and is not found as {few(surplus, 3)}")
+        labels.warn(
+            f"a pod can have at most {MOST_SERVICES} Services, so it is not found as {few(surplus, 3)}"
+        )
 
 
 def _set_ports(draft: Draft) -> None:

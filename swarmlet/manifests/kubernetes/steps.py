@@ -22,7 +22,9 @@ def set_steps(main: Draft) -> None:
             **_subset(options, "entrypoint", "directory", "never_root"),
         }
         if options.get("net_admin"):
-            container.at("securityContext").refuse("a step changes no network: leave it out", "capabilities")
+            container.at("securityContext").refuse(
+                "an init container cannot change the network: leave it out", "capabilities"
+            )
         for name in options.get("node_name_env", ()):
             main.add("container.node_name_env", name, container)
         _warn_of_inherited(step, main)
@@ -40,7 +42,7 @@ def _warn_of_inherited(step: Draft, main: Draft) -> None:
         limits.warn("is left out: an init container has the limits of the first container")
     if len({draft.fields.get("container", {}).get("read_only") for draft in (step, main)}) > 1:
         step.container.at("securityContext", "readOnlyRootFilesystem").warn(
-            "an init container has that of the first container"
+            "an init container uses the readOnlyRootFilesystem setting of the first container"
         )
 
 

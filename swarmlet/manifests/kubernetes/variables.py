@@ -108,7 +108,7 @@ def downward(draft: Draft, source: Part) -> str | None:
     if reference := source.at("resourceFieldRef"):
         own = draft.container.at("name").text()
         if reference.at("containerName").text(own) != own:
-            reference.at("containerName").warn(f"is left out: the value is that of {own[:63]}")
+            reference.at("containerName").warn(f"is left out: the value comes from the container {own[:63]}")
         group, _, name = reference.at("resource").required().text().partition(".")
         amount = draft.container.at("resources", group, name) or draft.container.at(
             "resources", "limits", name
@@ -168,8 +168,8 @@ def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
             return match[0] if match[1] else "$"
         if variable.is_secret:
             word.refuse(
-                f"{match[0]} is a secret, which is put into no other text: let a shell read ${match[1]}, or"
-                " keep the whole text in the Secret"
+                f"{match[0]} is a secret, which cannot be inserted into another string: let a shell read"
+                f" ${match[1]}, or keep the whole text in the Secret"
             )
         if variable.is_node_name:
             word.refuse(f"{match[0]} is not known before a replica starts: let a shell read ${match[1]}")
@@ -201,7 +201,7 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     is_updated = namespace.has_addresses
     for match in () if is_updated else _SERVICE.finditer(text):
         if match[1] != namespace.name:
-            origin.warn(f"{match[0]} is not found until the coordinator and all agents are of 0.3.0")
+            origin.warn(f"{match[0]} is not found until the coordinator and all agents run 0.3.0 or newer")
     for service in namespace.services:
         if service.key.name not in text or not service.is_named_in(text):
             continue

@@ -92,7 +92,9 @@ def handshake(path: str) -> tuple[str, EngineFeatures]:
             )
     except (SwarmletError, GoneError) as failure:
         detail = failure.fields["detail"] if isinstance(failure, SwarmletError) else str(failure)
-        raise error(Code.ENGINE_MISSING, detail=f"what listens on {path} is no engine: {detail}") from failure
+        raise error(
+            Code.ENGINE_MISSING, detail=f"what listens on {path} is not a container engine: {detail}"
+        ) from failure
     raise error(Code.ENGINE_MISSING, detail=f"its API {api} is older than {api_text(OLDEST_API)}")
 
 

@@ -312,7 +312,7 @@ class ContainerDriver:
         container_id = await self.networks.container_of(spec.app, other, replica)
         if container_id is None:
             raise NotYetError(
-                error(Code.ENGINE_REFUSED, detail=f"it has the network of {other}, which does not run now")
+                error(Code.ENGINE_REFUSED, detail=f"it uses the network of {other}, which does not run now")
             )
         if spec.sidecar_of and self._engine.podman:  # Docker shares the host name by itself
             body["HostConfig"]["UTSMode"] = f"container:{container_id}"
@@ -324,7 +324,9 @@ class ContainerDriver:
         image = await self._engine.image(image_of(spec))
         if image is None:
             raise NotYetError(
-                error(Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="it was removed meanwhile")
+                error(
+                    Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="the container was removed meanwhile"
+                )
             )
         if self._filling is not None:
             filled = await self._filling.filled(image, spec, assignment.assignment_id)

@@ -79,7 +79,7 @@ class EndWatcher:
             async with asyncio.timeout(WATCH_S):
                 await self._link.up.wait()
         except TimeoutError as failure:
-            raise error(Code.ENGINE_MISSING, detail="it does not tell its events") from failure
+            raise error(Code.ENGINE_MISSING, detail="it does not report its events") from failure
 
     async def _watch_events(self) -> None:
         filters = {

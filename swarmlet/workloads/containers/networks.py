@@ -47,7 +47,7 @@ _RECENT: Final = 48
 _TRIES: Final = 8
 _NO_RANGE: Final = re.compile("address pool|free subnet")
 _NO_RANGE_LEFT: Final = (
-    "its other networks have all addresses; on the node  docker network prune  frees some, then restart it"
+    "its other networks use up all addresses; on the node  docker network prune  frees some, then restart it"
 )
 _MTU: Final = "com.docker.network.driver.mtu"
 

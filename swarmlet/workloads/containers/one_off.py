@@ -55,7 +55,7 @@ class OneOffRun(ContainerRun):
         if command:
             return await super().exec_session(command, terminal)
         if self._has_client or self.ended.done():
-            raise error(Code.ENGINE_REFUSED, detail="this command has had its one client")
+            raise error(Code.ENGINE_REFUSED, detail="another client has already attached to this command")
         self._has_client, path = True, f"/containers/{self.container_id}"
         with contextlib.ExitStack() as undo:
             undo.callback(self._give_up, "it could not be started")

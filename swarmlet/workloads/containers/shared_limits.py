@@ -114,7 +114,12 @@ class Sharing:
             if not bounds:
                 memory, cores = job.bounds.memory_mb, job.bounds.cpu
                 limit, key = (f"{cores:g} cores", CPU_KEY) if memory is None else (f"{memory} MB", MEMORY_KEY)
-                raise error(Code.OVER_LIMIT, wanted="the containers here need it all", limit=limit, key=key)
+                raise error(
+                    Code.OVER_LIMIT,
+                    wanted="the running containers already use the whole limit",
+                    limit=limit,
+                    key=key,
+                )
             yield bounds[-1]
 
     def add(self, container_id: str, job: Job, bounds: Resources | None = None) -> None:

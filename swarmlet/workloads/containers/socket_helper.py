@@ -270,7 +270,7 @@ class SocketHelpers:
         """Return the name of the helper's image, which is imported if the engine lacks it."""
         program = _native.socket_helper()
         if not program:
-            raise error(Code.ENGINE_REFUSED, detail="this agent has no socket helper for its processor")
+            raise error(Code.ENGINE_REFUSED, detail="this agent has no socket helper for its architecture")
         name = _IMAGE + sha256_hex(program)[:12]
         member = tarfile.TarInfo("socket-helper")
         member.mode, member.size = 0o555, len(program)

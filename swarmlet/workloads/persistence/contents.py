@@ -184,7 +184,11 @@ class Contents:
         """
         wanted = self._wanted.get(target.digest)
         if wanted is None or wanted.checking is not None or wanted.held != target.offset:
-            raise error(Code.CONTENT_MISSING, digest=target.digest[:12], detail="nobody waits for it there")
+            raise error(
+                Code.CONTENT_MISSING,
+                digest=target.digest[:12],
+                detail="the node no longer expects this part of it",
+            )
         part, attempt = self._directory / f"{target.digest}{_PART}", wanted.attempt
         try:
             file = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)

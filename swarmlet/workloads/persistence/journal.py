@@ -98,7 +98,7 @@ class Journal:
         newer = self._reserve.newest(generation)
         if newer is None and self._reserve.is_lost(generation):
             self._set_aside()
-            return JournalState(), error(Code.JOURNAL_DAMAGED, detail="what was written last is not whole")
+            return JournalState(), error(Code.JOURNAL_DAMAGED, detail="the last entry is incomplete")
         if slot is None and newer is None:
             return JournalState(), None
         if newer is None:

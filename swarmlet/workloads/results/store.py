@@ -134,7 +134,7 @@ class Results:
             return self._directory / assignment_id / _FILES, about
         if about is None:
             detail = (
-                f"{self._node.name} has none: their time is over, or the program never ran to its end there"
+                f"{self._node.name} has none: they have expired, or the program never ran to its end there"
             )
             hint = f"stratoswarm inspect {workload}  shows how it ended"
         else:

@@ -134,7 +134,7 @@ async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool
     """
     name, wanted, port = spec.name, port, port or run.port
     if not spec.kind.has_own_network and wanted not in {None, run.port}:
-        why = f"this process is reached at its own port alone, {run.port}: --port {wanted} makes that another"
+        why = f"this process is reached at its own port alone, {run.port}: --port {wanted} changes that port"
         raise error(Code.PORT_CLOSED, workload=name, port=str(wanted), detail=why, own=str(run.port))
     try:
         address = None if port is None else await run.address(port, udp=udp)

@@ -198,7 +198,9 @@ class Exporter:
         """Refuse a pass during which a replica could write."""
         users = self._users(volumes)
         if users != paused or not all(run.paused_until == math.inf for run in users):
-            raise error(Code.TRANSFER_FAILED, detail="a replica began or ended while its volumes were read")
+            raise error(
+                Code.TRANSFER_FAILED, detail="a replica started or stopped while its volumes were read"
+            )
 
 
 def _last_lines(printed: str) -> str:
@@ -252,7 +254,9 @@ def _failures(volume: _Volume) -> Iterator[None]:
         detail = f"{changed} in {volume} changed while it was read, though none of its replicas ran"
         raise error(Code.TRANSFER_FAILED, detail=detail) from None
     except RecursionError:
-        raise error(Code.TRANSFER_FAILED, detail=f"{volume} has folders within hundreds of folders") from None
+        raise error(
+            Code.TRANSFER_FAILED, detail=f"{volume} has folders nested hundreds of levels deep"
+        ) from None
     except OSError as failure:
         where = f"{failure.filename} in {volume}" if failure.filename else str(volume)
         raise error(

@@ -112,7 +112,9 @@ class Installer:
         async with written.unfinished as unfinished:
             keys = [_key_of(tree, target.owners) for tree in written.trees]
             if keys != [*written.copies]:
-                raise error(Code.TRANSFER_FAILED, detail="the app changed while its volumes came")
+                raise error(
+                    Code.TRANSFER_FAILED, detail="the app changed while its volumes were being copied"
+                )
             if written.losses and target.exact:
                 raise error(Code.COPY_NOT_EXACT, losses="; ".join(written.losses[:_SHOWN]))
             self._refuse_used(keys)
@@ -183,7 +185,7 @@ def _items(source: Source, wanted: Tree, note: bytearray, *, is_last: bool) -> I
     """Yield the entries of a tree; ``note`` gets its note."""
     entries = next((entries for tree, entries in trees_of(source.listing()) if tree == wanted), None)
     if entries is None:
-        raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} has not come")
+        raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} has not arrived")
     yield from without_note((Item(entry, partial(source.contents.of, entry)) for entry in entries), note)
     if is_last:
         source.on_read()

@@ -236,7 +236,7 @@ def test_a_cluster_in_the_background_is_one_and_ends_with_down(alone: World, fla
         kept = [words for words in left(alone) if " up " in words]
         assert len(kept) == 1
         told = refused(run(None, up(alone, "--no-node")), "SWL-306", 1)
-        assert "an app starts by  stratoswarm deploy" in told
+        assert "to start an app, run  stratoswarm deploy" in told
         refused(run(None, up(alone, *flags)), "SWL-306", 1)
         assert [words for words in left(alone) if " up " in words] == kept
         assert "swarm_join_" not in (alone.cluster_dir / "up.log").read_text()

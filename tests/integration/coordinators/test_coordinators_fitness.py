@@ -37,7 +37,7 @@ def test_one_that_is_elected_and_hangs_gives_the_lead_away_and_ends_when_told(tm
         group.stratoswarm_ok("nodes", "label", "pi", "room=lab")
         assert "it was elected and got no keys from the others for 8 s" in group.members[hung].output
         assert handover.process.wait(30) != 0
-        assert f"{called} should not lead: it did not become ready" in handover.output
+        assert f"{called} cannot take over as the leader: it did not become ready" in handover.output
 
         assert group.members[hung].stop() == 0
         assert "did not stop in 8 s, and ends at once" in group.members[hung].output

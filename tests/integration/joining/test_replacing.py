@@ -61,7 +61,7 @@ def test_a_node_learns_its_new_name_at_once_and_keeps_it(world: World) -> None:
 
     assert "SWL-738" in refusal(world, "nodes", "rename", "pi", "nas")
     assert " pi buero-pi" in refusal(world, "nodes", "rename", "pi", "Büro Pi")
-    assert "a different node: before;" in world.stratoswarm("nodes", "rename", "pi", "garden").stderr
+    assert "pi or garden: before;" in world.stratoswarm("nodes", "rename", "pi", "garden").stderr
     world.stratoswarm_ok("run", "--name", "after", "--constraint", "name==garden", *SAYS_NAME)
     eventually(lambda: "on garden" in world.stratoswarm_ok("logs", "after"), "new work seeing the name")
     assert "garden" in world.swarmlet("status", "--data-dir", str(world.directory / "pi")).stdout

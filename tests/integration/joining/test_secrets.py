@@ -159,7 +159,7 @@ def test_after_a_new_key_and_a_crash_the_cluster_opens_what_both_keys_closed(
     place = ["--constraint", "name==nowhere", "--env"]
     cluster.stratoswarm_ok("run", "-d", "--name", "before", *place, "COLOUR=old-green", "--", "true")
     turned = cluster.stratoswarm("cluster", "rotate-key")
-    assert "the environment of before" in turned.stderr
+    assert "the environment variables of the workload before" in turned.stderr
     cluster.stratoswarm_ok("run", "-d", "--name", "after", *place, "COLOUR=new-blue", "--", "true")
     assert cluster.coordinator is not None
     cluster.coordinator.kill()

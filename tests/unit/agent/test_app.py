@@ -651,7 +651,7 @@ def test_a_member_says_which_interface_it_waits_for(tmp_path):
     connection, code = scenario(work)
     assert (connection.code, code) == ("SWL-404", 0)
     assert connection.why.startswith("the network interface nosuch0 is not here; ")
-    assert connection.why.endswith("it is waited for")
+    assert connection.why.endswith("the agent waits for it")
 
 
 def test_a_member_that_may_go_nowhere_without_tls_says_so_at_its_start(tmp_path, monkeypatch):

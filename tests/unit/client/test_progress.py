@@ -99,7 +99,7 @@ def exchanged(phase: Phase, version: int, failed: int | None = None) -> Workload
 @pytest.mark.parametrize(
     ("phase", "version", "failed", "end", "said"),
     [
-        (Phase.ROLLING, 4, None, None, "version 4 runs on 0 of 1"),
+        (Phase.ROLLING, 4, None, None, "version 4 runs on 0 of 1 replicas"),
         (Phase.CANARY, 4, None, None, "watched there first"),
         (Phase.SETTLED, 4, None, End.THROUGH, "version 4 runs: replica 0 on pi"),
         (Phase.REVERTING, 3, 4, None, "version 4 failed: replica 0: exit code 3; rolling back to version 3"),
@@ -187,7 +187,7 @@ def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_ru
     expected = change(Change.UPDATE, 2)
     now = change_status(expected, item)
     assert (now.end, "pi: full" in now.said) == (end, True)
-    assert late(5, item).next.endswith("stratoswarm update revert web")
+    assert late(5, item).next.endswith("stratoswarm rollback web")
     if end is End.WAITS:
         told = failure(expected, item, now)
         assert told is not None

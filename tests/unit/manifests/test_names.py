@@ -61,5 +61,5 @@ def test_a_name_or_a_header_that_cannot_work_is_refused_with_its_line(fields, sa
 
 def test_names_need_an_application() -> None:
     (request,) = asked(file("names: [/web]")).workloads
-    with pytest.raises(SwarmletError, match="names is for an app, and this has none"):
+    with pytest.raises(SwarmletError, match="names needs an app, and the file names none"):
         workload_spec(request, "id")

@@ -82,7 +82,7 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
     if destination is not None and places:
         hint += f"; if {target} is a file here, write {shlex.quote(f'./{target}')}"
-    raise usage_error("cp copies from here into a workload, or from there to here", hint)
+    raise usage_error("cp copies from this machine into a workload, or from a workload to this machine", hint)
 
 
 def _open_source(api: Api, number: int | None, place: tuple[str, str], render: Renderer) -> Remote:

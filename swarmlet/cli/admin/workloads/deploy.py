@@ -81,7 +81,10 @@ def add_deploy(parser: Parser) -> None:
         help="with --use-shared, use this folder as it is, without the data of the volume; may be repeated",
     )
     parser.add_argument(
-        "--namespace", "-n", metavar="NAME", help="the app of manifests that name no namespace"
+        "--namespace",
+        "-n",
+        metavar="NAME",
+        help="the app name for Kubernetes manifests that have no namespace",
     )
     parser.add_argument(
         "--together",
@@ -153,7 +156,7 @@ def deploy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     planned = plan(api, args.file, options, render)
     view = apply(planned, follow_adopted)
     if not any(codes) and lacks_backup(planned.requests, view):
-        render.say("its volumes have no scheduled backup; to add one, see docs/guides/backups.md")
+        render.say("the app's volumes have no scheduled backup; to add one, see docs/guides/backups.md")
     return codes[0] if codes else _report(view, args, api, render, options.timeout_s)
 
 

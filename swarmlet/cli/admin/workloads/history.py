@@ -38,5 +38,5 @@ def history(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     render.emit(listed, args.output, table=table, names=list)
     if len(listed.items) > 1 and args.output == "table":
-        render.say(f"to roll back: stratoswarm update revert {args.workload} --to VERSION")
+        render.say(f"to roll back: stratoswarm rollback {args.workload} --to VERSION")
     return Exit.DONE

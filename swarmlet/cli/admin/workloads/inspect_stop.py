@@ -59,7 +59,7 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     words += ["EPOCH", "VERSION"] if item.assignments else []
     legends.explain(render, [*words, "points"] if item.placement and is_wide else words)
     if not is_wide and any(decision.scores for decision in item.placement):
-        render.say(f"why these nodes:  stratoswarm why {item.name};  the points of each node:  -o wide")
+        render.say(f"why these nodes:  stratoswarm why {item.name};  the score of each node:  -o wide")
     return Exit.DONE
 
 
@@ -184,7 +184,8 @@ def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> No
             " next: stratoswarm nodes ls"
         )
     else:
-        render.say(f"{item.name} is {item.state}")
+        verb = "has" if item.state in {WorkloadState.FAILED, WorkloadState.SUCCEEDED} else "is"
+        render.say(f"{item.name} {verb} {item.state}")
 
 
 def _now_ms() -> int:

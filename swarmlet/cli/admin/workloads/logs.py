@@ -83,7 +83,7 @@ def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         detail = (
             "--app takes no name, --replica or --previous"
             if args.app
-            else "nothing says whose output to show"
+            else "no workload or app was given to show logs for"
         )
         raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for all of it")
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
@@ -141,7 +141,7 @@ def _why_silent(workload: WorkloadView, since: str | None) -> str:
     silent = "wrote nothing" if workload.state in FINISHED else "has written nothing so far"
     since = "" if since is None else f" since {since}"
     why = f": {workload.reason}" if workload.reason else ""
-    return f"{workload.name} {silent}{since}; it is {workload.condition or workload.state}{why}"
+    return f"{workload.name} {silent}{since}; its state is {workload.condition or workload.state}{why}"
 
 
 def _previous(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:

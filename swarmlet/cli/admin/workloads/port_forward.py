@@ -121,7 +121,9 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
         itself = wanted == port and _runs_here(item, api)
         holder = f" by {item.name} itself" if itself else holder_of(wanted, args.address)
         if args.ports is None:
-            render.say(f"port {wanted} of this machine is taken{holder}: another one leads there, too")
+            render.say(
+                f"port {wanted} of this machine is taken{holder}: another local port is forwarded instead"
+            )
             return _listener(args.address, 0)
         if itself:
             raise error(Code.PORT_ITSELF, port=str(wanted), workload=item.name) from None

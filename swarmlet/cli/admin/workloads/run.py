@@ -176,7 +176,7 @@ def _interrupt_on_signals() -> None:
 def _refuse_contradictions(args: argparse.Namespace) -> None:
     if args.no_deps or args.no_tty:
         raise usage_error(
-            "--no-deps and --no-tty go with --like", "stratoswarm run --like APP/SERVICE -- COMMAND"
+            "--no-deps and --no-tty require --like", "stratoswarm run --like APP/SERVICE -- COMMAND"
         )
     waits = "--attach" if args.attach else "--wait" if args.wait else ""
     if waits and args.schedule is not None:

@@ -27,8 +27,8 @@ def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list
     for option in options:
         if option.dest not in _TAKEN and getattr(args, option.dest) != option.default:
             detail = (
-                f"{option.option_strings[0]} cannot be combined with --like, which takes that from the"
-                " service"
+                f"{option.option_strings[0]} cannot be combined with --like, which takes that setting"
+                " from the service"
             )
             raise usage_error(detail, "leave it out; --env, --env-file, --user and --entrypoint work")
     has_terminal = sys.stdin.isatty() and sys.stdout.isatty() and not args.no_tty

@@ -100,7 +100,7 @@ def add_options(parser: Parser) -> None:
         "-e",
         **_MANY,
         metavar="KEY[=VALUE]",
-        help="set an environment variable; KEY alone passes on its value here",
+        help="set an environment variable; KEY alone passes on its value from your shell",
     )
     add(
         "--env-file",
@@ -430,7 +430,7 @@ def _restart(text: str) -> str:
     policy, colon, times = text.lower().partition(":")
     if colon and policy == "on-failure":
         raise usage_error(
-            "--restart takes no number of tries", f"--retries {times[:10] or 'N'}  in its place"
+            "--restart does not accept a number of retries", f"--retries {times[:10] or 'N'}  in its place"
         )
     return RESTARTS.get(text.lower(), text.lower())
 
@@ -456,7 +456,7 @@ def _device(name: str) -> str:
 def _network(name: str) -> str:
     if name in {one.value for one in Network}:
         return name
-    raise usage_error(f"--network {name!r} is none that work can have", foreign_commands.PORTS)
+    raise usage_error(f"--network {name!r} is not a supported network mode", foreign_commands.PORTS)
 
 
 def _port(text: str) -> Port:

@@ -51,7 +51,7 @@ def build_request(
     fields |= _steps(args.before, kind)
     if args.count is not None:
         if args.replicas != 1:
-            raise usage_error("--count and --replicas do not go together", "--count N")
+            raise usage_error("--count and --replicas cannot be combined", "--count N")
         fields |= {"mode": Mode.BATCH, "replicas": args.count}
     elif args.schedule is not None:
         fields.setdefault("mode", Mode.CRON)
@@ -75,8 +75,8 @@ def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
         detail = f"--python {args.python} needs no image, and its arguments go after  --"
         raise usage_error(detail, f"stratoswarm run --python {args.python} -- {words}")
     if args.source is not None and (args.image is not None or args.python is not None):
-        detail = f"--source {args.source} is a program, and the command names another one, too"
-        raise usage_error(detail, "--file PATH:TARGET  brings files for it")
+        detail = f"--source {args.source} is a program, and the command names a second program"
+        raise usage_error(detail, "--file PATH:TARGET  uploads more files")
     if not (command or args.python or args.image or args.source):
         raise usage_error(
             "the command names nothing to run", "stratoswarm run -- COMMAND..., or  stratoswarm run IMAGE"
@@ -84,7 +84,7 @@ def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
     if args.image is not None and _is_script(args.image):
         option = "--python" if args.image.endswith(".py") else "--source"
         hint = f"stratoswarm run {option} {shlex.quote(args.image)}"
-        raise usage_error(f"{args.image} is a file here, and the command takes an image", hint)
+        raise usage_error(f"{args.image} is a local file, but the command expects an image", hint)
 
 
 def _is_script(image: str) -> bool:
@@ -133,7 +133,7 @@ def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str],
         if size > TMP_BYTES:
             large.append(size)
         if place.unkept:
-            warn(f"--tmpfs {place.path} is without {', '.join(place.unkept)}: {OPEN_SCRATCH}")
+            warn(f"--tmpfs {place.path} ignores {', '.join(place.unkept)}: {OPEN_SCRATCH}")
     if large:
         fields.setdefault("container", {})["scratch_mb"] = scratch_megabytes(large)
 

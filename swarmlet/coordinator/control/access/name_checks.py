@@ -61,7 +61,8 @@ def refuse_offsite(access: Access, specs: Iterable[WorkloadSpec]) -> None:
     """
     if access.role < Role.ADMIN and any(map(is_offsite, specs)):
         raise invalid_request(
-            "only an administrator may change or enter the workloads of off-site copies", "ask one"
+            "only an administrator may change or enter the workloads of off-site copies",
+            "ask an administrator",
         )
 
 
@@ -81,5 +82,5 @@ async def check_names(context: Context, named: Iterable[Reference]) -> None:
     for reference in named:
         if objection := RULES[reference.kind](part, reference):
             subject = reference.spec.own_name if reference.spec else "this request"
-            detail = f"{subject} {objection.reason}, and whoever may use {scope} alone cannot do that"
+            detail = f"{subject} {objection.reason}, and a user who is restricted to {scope} cannot do that"
             raise invalid_request(detail, objection.hint)

@@ -72,7 +72,7 @@ def _with_replicas_of_mains(
         if spec.sidecar_of and spec.sidecar_of not in counts:
             detail = f"{spec.name} is a sidecar of {spec.sidecar_of}, and {app} has no such main workload"
             raise invalid_request(
-                detail, "name a workload in sidecar_of that runs together, and is no sidecar"
+                detail, "name a workload in sidecar_of that runs together, and is not itself a sidecar"
             )
     return [replace(spec, replicas=counts.get(spec.sidecar_of, spec.replicas)) for spec in specs]
 

@@ -203,7 +203,9 @@ def _copies(
     if context.access.refusal(Role.ADMIN):  # the copy is written with the rights of root
         paths = few([one.host_path for one in request.copies or ()], 3)
         detail = f"only an administrator can copy the data of {request.app} into {paths}"
-        raise invalid_request(detail, "ask one to run this command; without --use-shared the volume stays")
+        raise invalid_request(
+            detail, "ask an administrator to run this command; without --use-shared the volume stays"
+        )
     return folder_copies.by_node(context.services.cluster, request.app, specs, request.copies or ())
 
 

@@ -61,7 +61,7 @@ def claimed(
         for domain, fault in faults.items():
             if fault and not domain.implied:
                 raise invalid_request(
-                    fault, "choose another domain or path, or take it from that workload first"
+                    fault, "choose another domain or path, or remove it from that workload first"
                 )
             warnings += [f"{spec.own_name} gets no domain from its labels: {fault}"] if fault else []
         # A path above a lost guard might let everybody in. The others stay, or a shorter one gets them.

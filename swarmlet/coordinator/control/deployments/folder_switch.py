@@ -35,7 +35,7 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
     steps, cluster, request = context.services.transfers.steps, context.services.cluster, plan.request
     rows = oldest_first(cluster, request.app)
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
-    job.report(f"{request.app} stops for the copy")
+    job.report(f"{request.app} stops while its data is copied")
     async with steps.holding(replicas, "its data is copied into shared folders"):
         for node_uid, copies in plan.copies.items():
             node = cluster.called(node_uid)
@@ -51,4 +51,4 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
         await steps.begin_waiting(row.workload_id for row in rows if row.workload_id in cluster.workloads)
     job.warn(*view.warnings)
     job.view = replace(job.view, changes=view.items)
-    job.report("the folders are in use")
+    job.report("the app now uses the shared folders")

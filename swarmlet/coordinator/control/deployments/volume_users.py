@@ -59,6 +59,8 @@ def refuse_unshared(cluster: ClusterState, specs: Sequence[WorkloadSpec], volume
     for row in (row for row in rows if row.spec.name not in names and not is_over(cluster, row)):
         for name in sorted({key[2] for key in _keys([row.spec])} & {key[2] for key in new} & {*volumes}):
             raise usage_error(
-                f"{row.spec.own_name} uses the volume {name} too, and would not see the same data",
-                "deploy all that use it by one command, or leave out what is gone with  --prune",
+                f"{row.spec.own_name} uses the volume {name} too, but is not in this deployment, so the"
+                " services would not share its data",
+                "deploy all services that use the volume together, or stop those that left the file with"
+                "  --prune",
             )

@@ -159,4 +159,4 @@ def _read(content: Content, digest: str, name: str) -> bytes:
 
 
 def _unusable(name: str, why: str) -> Exception:
-    return invalid_request(f"the image {name} is not whole: {why}", f"stratoswarm image push {name}")
+    return invalid_request(f"the image {name} is incomplete: {why}", f"stratoswarm image push {name}")

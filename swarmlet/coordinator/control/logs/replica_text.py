@@ -35,7 +35,7 @@ async def text(
         detail = (
             f"{row.spec.name} started again on its node, and its log has what earlier runs wrote"
             if restarted
-            else f"nothing of {row.spec.name} has run and ended that the cluster still knows"
+            else f"the cluster knows no previous run of {row.spec.name}"
         )
         raise invalid_request(detail, f"stratoswarm logs {row.spec.name}")
     return _output(context, row, record, wanted._replace(follow=False))

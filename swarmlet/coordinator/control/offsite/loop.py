@@ -92,7 +92,7 @@ async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) ->
         finally:
             path.unlink(missing_ok=True)
 
-    job.report("writes the backup")
+    job.report("writing the backup")
     with await in_thread(write) as file:
         sources = {COORDINATOR: local_end(partial(_send, file, made_ms))}
         archive = ArchiveTarget(CLUSTER, folder, (COORDINATOR,), made_ms, _KEEP)

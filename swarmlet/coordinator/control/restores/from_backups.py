@@ -228,7 +228,7 @@ class _Target:
         return {image.name: image.digest for image in await self.context.reader.read(queries.images)}
 
     async def upload(self, digest: str, size: int) -> None:
-        self.job.report("copies the app's files")
+        self.job.report("copying the app's files")
         await self.source.store_upload(self.context.services.transfers.steps, digest, size)
 
     async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:

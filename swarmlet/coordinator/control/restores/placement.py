@@ -246,8 +246,8 @@ async def _fetch_images(
             if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
                 job.warn(
                     f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
-                    " from no registry, and means another one on"
-                    f" {context.services.cluster.called(node_uid)}."
-                    " To keep an image in backups, deploy it after  stratoswarm image push IMAGE"
+                    " from no registry, and names a different image on"
+                    f" {context.services.cluster.called(node_uid)}. To keep an image in backups, deploy it"
+                    " after  stratoswarm image push IMAGE"
                 )
     return tuple(found)

@@ -84,7 +84,9 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
     )
     if unknown := sorted(asked.difference(names)):
         hint = f"name one of {few(names, 10)}" if names else "no app does"
-        raise invalid_request(f"{few(unknown, 3)} does not wait for {node.name}", hint)
+        raise invalid_request(
+            f"{few(unknown, 3)} does not wait for {node.name}, so there is nothing to recover", hint
+        )
     chosen = [one for one in apps if not asked or one.application.name in asked]
     work = partial(_Recovery(context, node, wanted, request).run, chosen)
     return transfers.start_job(context, f"the recovery of {node.name}", (), work, can_cancel=True)

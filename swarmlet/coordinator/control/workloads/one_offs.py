@@ -64,7 +64,7 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
             f"{name} is not a service in a container", f"stratoswarm exec {name} -- COMMAND"
         )
     if hold := cluster.whole.holds.get(row.workload_id):
-        raise invalid_request(f"{name} is held: {hold}", "try again after that")
+        raise invalid_request(f"{name} is busy: {hold}", "try again when that has finished")
     (service,) = await permitted(context, [cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = replace(
         _as_asked(await with_secrets(context.reader, service), request),
@@ -76,7 +76,9 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
         one_off=OneOff(service.name, service.app, _place(cluster, row, request), request.terminal),
     )
     if not fits(Assignment(workload_id * 2, workload_id, 0, 1, for_node(spec))):
-        raise invalid_request(f"the command is too long beside the variables of {name}", "pipe it into  sh")
+        raise invalid_request(
+            f"the command is too long together with the variables of {name}", "pipe it into  sh"
+        )
     if context.services.group is not None:
         await context.services.group.prepare(FORM, ())  # an older coordinator would start it unattached
     return await create(context, workload_id, spec, context.intent(request, secret=True))

@@ -58,7 +58,7 @@ def _ended_task(
     """Return the newest assignment of the requested task, or of the only one, if it has ended."""
     number = row.numbers[0] if request.replica is None and len(row.numbers) == 1 else request.replica
     if number is None or number not in row.numbers:
-        problem = "say whose outputs to copy" if number is None else f"there is no task {number}"
+        problem = "choose which task's outputs to copy" if number is None else f"there is no task {number}"
         raise invalid_request(f"{name} has the tasks {format_numbers(row.numbers)}: {problem}", "--replica 0")
     record = context.services.cluster.latest(row.workload_id).get(number)
     if record is None or is_live(record):

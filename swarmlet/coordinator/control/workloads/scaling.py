@@ -128,8 +128,9 @@ async def exchange(
     latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
-            f"replicas of {row.spec.name} have version {next_version} already, and their volumes with them",
-            f"stratoswarm update resume {row.spec.name}  exchanges the others now",
+            f"an update of {row.spec.name} is unfinished: some replicas and their volumes have version"
+            f" {next_version} already",
+            f"stratoswarm update resume {row.spec.name}  updates the remaining replicas now",
         )
     _check_domains(context, row, spec, spec.replicas)
     application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
@@ -163,7 +164,8 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
         if action is UpdateAction.REVERT:
             if rollout.good is None and rollout.previous is None:
                 raise invalid_request(
-                    f"{row.spec.name} has no earlier version to roll back to", "deploy another"
+                    f"{row.spec.name} has no earlier version to roll back to",
+                    "deploy the version that you want:  stratoswarm deploy FILE",
                 )
             step = go_back(row, now_ms)
             earlier = context.services.cluster.version(row.workload_id, step.version).spec
@@ -244,7 +246,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     target = lookup.member_named(context, request.node)
     if row.spec.together:
         detail = (
-            f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot leave it alone"
+            f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot move separately"
         )
         hint = _who_moves(context, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it")
         raise invalid_request(detail, hint)
@@ -263,7 +265,9 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         raise invalid_request(f"{target.name} cannot take {row.spec.name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
-        hint = _who_moves(context, f"stratoswarm migrate {row.spec.name} --to {target.name}  takes it along")
+        hint = _who_moves(
+            context, f"stratoswarm migrate {row.spec.name} --to {target.name}  moves the data too"
+        )
         raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
@@ -290,7 +294,7 @@ def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
     if replica is None or replica not in row.numbers:
         numbers = ", ".join(map(str, row.numbers[:20]))
         raise invalid_request(
-            f"{row.spec.name} has the replicas {numbers}: say which is to move", "--replica N"
+            f"{row.spec.name} has the replicas {numbers}: choose which one to move", "--replica N"
         )
     return replica
 

@@ -148,7 +148,7 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
     services = context.services
     if row.spec.one_off:
         hint = f"stratoswarm run --like {row.spec.one_off.of} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} ran for one client, who has gone", hint)
+        raise invalid_request(f"{row.spec.name} ran only for one client, which has disconnected", hint)
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])

@@ -180,7 +180,7 @@ def _ports_of(request: web.Request) -> list[int]:
     words = [word for value in request.query.getall("ports", []) for word in value.split(",")]
     ports = [int(word) for word in words if word.isascii() and word.isdigit() and len(word) <= 5]
     if not 0 < len(words) == len(ports) <= _MOST_PORTS or not all(0 < port < 1 << 16 for port in ports):
-        raise invalid_request(f"ports needs 1 to {_MOST_PORTS} numbers of ports", "ports=80,443")
+        raise invalid_request(f"ports needs 1 to {_MOST_PORTS} port numbers", "ports=80,443")
     return ports
 
 

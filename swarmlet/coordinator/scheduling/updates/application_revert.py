@@ -265,7 +265,7 @@ def _remarks(
         rows = (cluster.workloads[key] for key, why in staying.items() if why == cause)
         earlier = {shown_name(cluster, row.spec): row.rollout.good or row.rollout.previous for row in rows}
         # The sentence stays after the command, and without the version a second one would undo the first.
-        back = f"stratoswarm update revert {min(earlier)} --to {earlier[min(earlier)]}"
+        back = f"stratoswarm rollback {min(earlier)} --to {earlier[min(earlier)]}"
         yield f"{few(sorted(earlier), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
     tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:

@@ -156,7 +156,9 @@ def renew_certificate(db: sqlite3.Connection, command: RenewCertificate, effects
     if row is None:
         raise error(Code.NODE_REVOKED)
     if command.csr_key and command.csr_key == row[1]:
-        raise error(Code.CERTIFICATE_REFUSED, detail="a renewal needs a new key, this is the one it has")
+        raise error(
+            Code.CERTIFICATE_REFUSED, detail="a renewal needs a new key, but the node sent its current one"
+        )
     pending = db.execute(
         "SELECT chain FROM certificate WHERE serial = ? AND csr_key = ?", (row[0], command.csr_key)
     ).fetchone()

@@ -95,7 +95,7 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
     if workload is None or (workload.stopping and (adjustment.spec.domains or not workload.spec.domains)):
         raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.name)
     if workload.version != adjustment.version:
-        detail = f"{adjustment.spec.name} became another version at the same moment"
+        detail = f"{adjustment.spec.name} was updated by another request at the same moment"
         raise lost_race(detail)
     rollout = workload.rollout
     if adjustment.spec.mode is not Mode.DAEMON and adjustment.spec.replicas != workload.wanted:

@@ -38,7 +38,7 @@ def remove_node(db: sqlite3.Connection, command: RemoveNode, effects: Effects) -
     if node is None:
         raise error(Code.NODE_NOT_FOUND, name=command.node_uid)
     if command.block and node.profile.fingerprint is None:
-        detail = f"{node.name} never told a hardware fingerprint, so its hardware cannot be blocked"
+        detail = f"{node.name} never reported a hardware fingerprint, so its hardware cannot be blocked"
         raise invalid_request(detail, f"stratoswarm nodes rm {node.name}")
     state = NodeState.LEFT if command.left else NodeState.REVOKED
     reason = "left the cluster" if command.left else f"removed by {command.actor}"

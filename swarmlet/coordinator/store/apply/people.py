@@ -73,7 +73,7 @@ def add_credential(db: sqlite3.Connection, command: AddCredential, effects: Effe
         if not deleted.rowcount:
             raise error(Code.INVITATION_OVER)
     if db.execute("SELECT 1 FROM credential WHERE credential_id = ?", (command.credential_id,)).fetchone():
-        raise invalid_request("this token was made before", "make another")
+        raise invalid_request("this token already exists", "create another token")
     db.execute("DELETE FROM credential WHERE expires_ms < ?", (command.at_ms - SHOWN_MS,))
     db.execute(
         "INSERT INTO credential (credential_id, name, proof, digest, created_ms, expires_ms, lasts_s)"

@@ -162,7 +162,11 @@ def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
 
 def _of_update(row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
     rollout = row.rollout
-    serves = f"; version {row.version} serves" if workload.running and row.version != rollout.failed else ""
+    serves = (
+        f"; version {row.version} is still running"
+        if workload.running and row.version != rollout.failed
+        else ""
+    )
     culprit = cause_of(rollout).other
     return Symptom(
         f"update:{row.workload_id}:{rollout.failed}",

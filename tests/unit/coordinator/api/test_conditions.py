@@ -281,7 +281,7 @@ async def test_a_version_that_never_listens_is_rolled_back_at_its_deadline(tmp_p
         await observe(client, new, State.RUNNING)
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         (problem,) = await listed(client)
-        assert "does not listen on its ports; version 1 serves" in problem["detail"]
+        assert "does not listen on its ports; version 1 is still running" in problem["detail"]
         assert problem["cause"] == {"kind": "not-listening"}
 
 

@@ -146,7 +146,7 @@ async def test_an_update_that_was_taken_back_is_a_problem_until_the_next_one(tmp
         await client.parts.until(lambda: client.parts.cluster.workloads[workload_id].version == 1)
         (problem,) = await listed(client)
         assert problem["summary"] == "The update of work failed"
-        assert problem["detail"].endswith("exit code 1; version 1 serves")
+        assert problem["detail"].endswith("exit code 1; version 1 is still running")
         assert b"\nstratoswarm_updates_failed 1" in (await client.ask("GET", "/v1/metrics"))[1]
         await deploy("3")
         assert await listed(client) == []

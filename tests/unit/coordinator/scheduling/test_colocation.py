@@ -85,7 +85,7 @@ def test_nothing_is_placed_while_no_node_has_room_for_all() -> None:
     made = cluster([host("a", 4), host("b", 4)], rows)
     decided = decide(made)
     assert not decided.place
-    assert decided.pending["web"].startswith("no node has room for all of shop: a, b: 6000 MB asked")
+    assert decided.pending["web"].startswith("no node can run all of shop: a, b: 6000 MB asked")
     pool = NodePool(made.groups, made.nodes, made.loads)
     with pytest.raises(SwarmletError, match="no node can run all of blog"):
         seat_for(made, pool, "blog", [row.spec for row in rows])

@@ -40,7 +40,7 @@ def test_the_top_of_a_file_gives_its_backup_to_every_workload_and_nodes_never_ge
 @pytest.mark.parametrize(
     ("top", "db", "web", "fault"),
     [
-        ("{command: x}", "", "", "1 a command runs inside one workload"),
+        ("{command: x}", "", "", "1 a backup command runs inside one workload"),
         ("nightly", "", "", "1 it has to be a map"),
         (NIGHTLY.replace("3}", "many}"), "", "", "1 'many' is not a whole number"),
         (NIGHTLY, "{keep: 0}", "", "4 it may be a whole number from 1 to 1000"),

@@ -100,7 +100,7 @@ def test_requirements_are_a_list_or_the_name_of_a_file(asked: str, needed: tuple
         ("kind: python, source: empty", "it has no __main__.py to run"),
         (
             "kind: python, source: sensor.py, command: [--fast]",
-            "it begins with the script: [sensor.py, --fast",
+            "the command has to begin with the script: [sensor.py, --fast",
         ),
         ("command: x, requirements: [a]", "write  kind: python  beside it"),
         ("kind: python, source: app, requirements: [{a: b}]", "it has to be a package such as"),

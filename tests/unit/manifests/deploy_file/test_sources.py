@@ -73,13 +73,16 @@ workloads:
     )
     assert wrong == [
         f"2 workloads.a.source: {tmp_path}/none: no such file or directory",
-        "3 workloads.b.source: say what runs there, such as  command: [./start.sh]",
-        "4 workloads.c.source: an image has its program: files  brings more into the container",
+        "3 workloads.b.source: add the command to run, such as  command: [./start.sh]",
+        (
+            "4 workloads.c.source: an image already contains its program:"
+            " use  files  to add files to the container"
+        ),
         "5 workloads.d.files: files has the path '../b': it may lead to a file below",
         f"5 workloads.d.files.a: {tmp_path}/none: no such file or directory",
         f"5 workloads.d.files.c: it has to be a file or a string: {SHAPES}",
         f"5 workloads.d.files.d: it has to be a file or a string: {SHAPES}",
         "6 workloads.e.files: files has the path 'app.conf' twice",
         f"6 workloads.e.files[0]: it has to be a path: {SHAPES}",
-        "7 workloads.f.source: say what runs there, such as  command: [./start.sh]",
+        "7 workloads.f.source: add the command to run, such as  command: [./start.sh]",
     ]

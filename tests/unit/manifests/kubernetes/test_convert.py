@@ -171,7 +171,7 @@ def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
     ("pod", "words"),
     [
         (workload(pod="securityContext: {runAsGroup: 5}"), "without runAsUser"),
-        (workload(container="livenessProbe: {tcpSocket: {host: db, port: 1}}"), "asks the pod itself"),
+        (workload(container="livenessProbe: {tcpSocket: {host: db, port: 1}}"), "connects to the pod itself"),
         (workload(pod="initContainers: [{name: b, image: b, restartPolicy: Always}]"), "starts after"),
         (workload(container="}, {name: b, image: b", spec="replicas: 2"), "are not spread"),
     ],

@@ -50,7 +50,7 @@ def test_an_empty_dir_that_is_a_volume_keeps_its_data_until_it_is_renamed() -> N
 @pytest.mark.parametrize("web", [caching("/cache"), workload(container=DROPS)])
 def test_a_deployed_pod_changes_only_with_its_own_object_and_says_so(web: Object) -> None:
     old = spec_of(web, deployed=EARLIER)
-    assert "of 0.3.0" in str(converted(web, deployed=EARLIER).warnings)
+    assert "run 0.3.0" in str(converted(web, deployed=EARLIER).warnings)
     assert spec_of(web, deployed=Deployed([old])) == replace(old, pod=PodNetwork(as_before=True))
     assert for_node(old) != for_node(spec_of(web))
     renewed = converted(web, deployed=Deployed([old]), renewed=[key_of(web)])

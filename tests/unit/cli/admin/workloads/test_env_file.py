@@ -71,7 +71,7 @@ def test_values_that_docker_would_read_otherwise_are_named(tmp_path: Path) -> No
     warnings: list[str] = []
     read_env_file(f"{tmp_path}/.env", warnings.append)
     (warning,) = warnings
-    assert ("sets A, B without" in warning, "secret" in warning) == (True, False)
+    assert ("removed from A, B," in warning, "secret" in warning) == (True, False)
 
 
 def test_options_of_docker_mean_the_same_or_are_named() -> None:
@@ -80,7 +80,7 @@ def test_options_of_docker_mean_the_same_or_are_named() -> None:
     request = build_request(*parse(build(), words.split()), warnings.append)
     assert (request.scratch, request.container.scratch_mb) == (("/a", "/b"), 1074)
     assert (request.container.entrypoint, request.volumes[0].read_only) == (("sh",), True)
-    assert [warning.partition(":")[0] for warning in warnings] == ["--tmpfs /b is without noexec"]
+    assert [warning.partition(":")[0] for warning in warnings] == ["--tmpfs /b ignores noexec"]
     assert not build_request(*parse(build(), ["run", "--tmpfs", "/a:size=10m", "web"])).container
     with pytest.raises(UsageError) as caught:
         parse(build(), ["run", "--restart", "on-failure:3", "web"])

@@ -264,7 +264,7 @@ def test_logs_of_what_wrote_nothing_say_how_it_is(capsys: pytest.CaptureFixture[
     assert int(args.run(args, Silent(item), Renderer(color=False))) == 0
     printed = capsys.readouterr()
     assert printed.out == ""
-    assert printed.err.startswith("lamp wrote nothing; it is failed: replica 0 failed: SWL-502")
+    assert printed.err.startswith("lamp wrote nothing; its state is failed: replica 0 failed: SWL-502")
 
 
 @pytest.mark.parametrize(

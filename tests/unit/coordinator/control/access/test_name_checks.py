@@ -188,7 +188,7 @@ REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
 }
 #: The classes whose names lead to nothing hidden; ``test_sections.py`` tries those of nodes and workloads.
 FREE = {Class.WORKLOAD, Class.NODE, Class.CONTENT, Class.LENT}
-REFUSED = "whoever may use room=lab alone cannot do that"
+REFUSED = "a user who is restricted to room=lab cannot do that"
 
 
 def test_every_checked_field_of_a_workload_has_an_example() -> None:
