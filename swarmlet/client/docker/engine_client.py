@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
+from pathlib import Path
 from typing import IO, cast
 
 from swarmlet.model.engine_http import is_refusal, message_of
@@ -19,6 +20,8 @@ def download(address: str, target: str, silence_s: float) -> Iterator[IO[bytes]]
         RefusalError: The engine refuses.
         OSError: It does not answer, or its answer is cut off.
     """
+    if address.startswith("unix://"):  # the package would leave its socket open
+        Path(address.removeprefix("unix://")).stat()
     import docker  # noqa: PLC0415 - takes a tenth of a second
     import urllib3  # noqa: PLC0415 - comes with docker
 

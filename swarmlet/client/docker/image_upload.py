@@ -83,5 +83,5 @@ def _exported(path: str, image: str) -> Iterator[IO[bytes]]:
         if has_answered:
             raise failed(f"it went away: {failure}") from failure
         raise failed(
-            str(failure).lower(), "start Docker or Podman, or name its  --engine SOCKET"
+            (failure.strerror or str(failure)).lower(), "start Docker or Podman, or name its  --engine SOCKET"
         ) from failure

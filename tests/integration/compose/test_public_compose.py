@@ -54,8 +54,8 @@ def verdicts() -> Iterator[dict[str, str]]:
 
 
 @pytest.fixture
-def world(tmp_path: Path) -> Iterator[World]:
-    """A world that keeps its logs to itself."""
+def world(tmp_path: Path, engine: docker.APIClient) -> Iterator[World]:
+    """A world that keeps its logs to itself. Its agent stops before the engine is emptied."""
     made = World(tmp_path)
     if program := os.environ.get("STRATOSWARM"):
         made.of_cluster = made.of_cluster._replace(stratoswarm=(program,))

@@ -159,6 +159,8 @@ def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     apps = set() if "/" in name else {name, to_node_name(name)} - {""}
     items = api.workloads.list().items
     services = [item for item in items if item.spec.app in apps and not ends_by_itself(item.spec)]
+    if args.to is not None:  # versions belong to one service, which may have the name of its app
+        services = [item for item in services if item.spec.own_name in apps] or services
     if len(services) < 2:
         args.workload = services[0].workload_id if services else name
         return steer(UpdateAction.REVERT, args, api, render)

@@ -93,7 +93,8 @@ class KnownPaths:
         if (folder := self._unused(app, path)) is None or not self._of_app(app):
             return None
         mounted = {volume.name for spec in self.deployed(app) for volume in spec.volumes}
-        names = self._volume_names(path, name) - mounted
+        switched = {name_of(one.path) for one in self._facts.folders if app in one.apps}
+        names = self._volume_names(path, name) - mounted - switched  # two long paths may have one name
         left = (
             one for one in self._facts.volumes if one.app == app and one.name in names and not one.replica
         )
