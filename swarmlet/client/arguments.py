@@ -130,6 +130,7 @@ def _check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> N
         is_right, expected = _RULES[name]
         if not is_right(value):
             wrong = "these words" if name == "words" else f"this {type(value).__name__} as {name}"
+            wrong = f"results={value!r:.40}" if name == "results" else wrong  # other values may be secret
             raise wrong_value(f"{method} cannot take {wrong}", f"give {expected}")
 
 

@@ -235,3 +235,17 @@ def test_the_template_for_gpus_deploys_with_a_package_that_needs_glibc(
     code, nodes, *lines = client.output(program, timeout_s=1500).splitlines()
     assert (code, nodes) == ("0", repr({gpu_node}))
     assert lines.count(f"has {package}") == 4
+
+
+def test_an_expression_of_pandas_never_sees_an_old_value_of_a_global(client: Client) -> None:
+    program = """
+        import pandas
+        from swarmlet.client import Swarm
+        frame, limit, QUERIES, swarm = pandas.DataFrame({"a": range(100)}), 5, {"low": "a < @limit"}, Swarm()
+        print(*swarm.map(lambda name: len(frame.query(QUERIES[name])), ["low"]))
+        with swarm.executor(1) as pool:
+            pool.submit(lambda: frame.size + limit).result()
+            limit = 50
+            print(pool.submit(lambda text: len(frame.query(text)), "a < @limit").result())
+    """
+    assert client.output(program) == "5\n50\n"

@@ -76,11 +76,13 @@ class Lookups(NamedTuple):
         names: Those in the body of a class, and behind an ``@`` in a text, as for a query of pandas.
         any_name: Whether it calls ``globals``, ``eval`` or ``exec``.
         subclasses: Whether it asks a class for its subclasses.
+        expressions: Whether it calls a ``query`` or ``eval``, in whose text pandas looks up variables.
     """
 
     names: frozenset[str]
     any_name: bool
     subclasses: bool
+    expressions: bool
 
 
 @functools.lru_cache(maxsize=1024)
@@ -88,11 +90,13 @@ def lookups_of(code: CodeType) -> Lookups:
     """Return the lookups that cloudpickle does not see in the code of a function."""
     codes = [*codes_in(code)]
     names = {name for one in codes for kind in _IN_CLASS for name in _named(one, kind)}
-    if any({"query", "eval"}.intersection(one.co_names) for one in codes):
+    if expressions := any({"query", "eval"}.intersection(one.co_names) for one in codes):
         texts = (text for one in codes for text in one.co_consts if isinstance(text, str))
         names.update(name for text in texts for name in re.findall(r"@(\w+)", text))
     any_name = any({"eval", "exec", "globals"}.intersection(_named(one, "LOAD_GLOBAL")) for one in codes)
-    return Lookups(frozenset(names), any_name, any("__subclasses__" in one.co_names for one in codes))
+    return Lookups(
+        frozenset(names), any_name, any("__subclasses__" in one.co_names for one in codes), expressions
+    )
 
 
 def plugin_groups(function: FunctionType) -> Iterator[str]:

@@ -12,6 +12,7 @@ import itertools
 import marshal
 import operator
 import os
+import re
 import sys
 import typing
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
@@ -59,6 +60,7 @@ class Notes:
         places: The paths of this machine that workers have.
         of_initializer: The objects that workers get with the initializer.
         warned: Gets the variables that name a path which workers lack.
+        sent: Gets the names of the script's globals that travel.
         inputs: Counts the inputs.
         modules: Gets the modules that the pickles refer to, or that their code imports.
         registered: What the script has registered in its modules, for each set of needed modules.
@@ -70,6 +72,7 @@ class Notes:
     places: Places = Places()  # noqa: RUF009 - likewise
     of_initializer: Seen = field(default_factory=dict)
     warned: set[str] = field(default_factory=set)
+    sent: set[str] = field(default_factory=set)
     inputs: Iterator[int] = field(default_factory=itertools.count)
     modules: set[str] = field(default_factory=set)
     registered: dict[frozenset[str], list[registries.Registered]] = field(default_factory=dict)
@@ -213,16 +216,29 @@ class Pickler(_Values):
         }
         if own is _attribute(MAIN, "__dict__"):
             used.pop("__file__", None)  # a worker has its own
+            if lookups.any_name or (lookups.expressions and "pandas" in sys.modules):
+                used |= self._of_expressions(own, used)
             wanted = {*map(id, registries.subclasses() if lookups.subclasses else ())}
             for name, value in [*own.items()] if lookups.any_name or wanted else ():
                 if (id(value) in wanted or (lookups.any_name and _is_users(name, value))) and can_send(
                     value, _SMALL_BYTES
                 ):
                     used.setdefault(name, value)
+            self._notes.sent.update(used)
         for name in used.keys() & assigned.maybe if id(function.__globals__) == assigned.namespace else ():
             if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
                 used[name] = None
         return {name: (self._version(value), self._as_path(name, value)) for name, value in used.items()}
+
+    def _of_expressions(self, own: Mapping[str, object], used: Mapping[str, object]) -> dict[str, object]:
+        """Return the globals that other globals name behind an ``@``, and all that workers may have already.
+
+        An expression from an input may name any of the latter, so none of them may be out of date.
+        """
+        texts = (text for one in used.values() for text in (one, *parts_of(one)) if type(text) is str)
+        names = {name for text in texts for name in re.findall(r"(?<!\w)@(\w+)", text)}
+        names |= self._notes.sent if self._notes.has_versions else set()
+        return {name: own[name] for name in sorted(names & own.keys() - used.keys()) if can_send(own[name])}
 
     def _version(self, value: object) -> bytes:
         if not self._notes.has_versions:

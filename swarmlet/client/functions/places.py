@@ -32,6 +32,13 @@ class Places(NamedTuple):
             )
             yield from ((path.relative_to(folder).as_posix(), path.name) for folder in below)
 
+    def times(self) -> Iterator[tuple[str, int]]:
+        """Yield the path on the nodes of each listed file and folder, with its time of modification in ns."""
+        for listed in self.listed:
+            for path in (listed, *listed.rglob("*")):
+                with contextlib.suppress(OSError):
+                    yield path.relative_to(listed.parent).as_posix(), path.stat().st_mtime_ns
+
     def split(self, path: PurePath) -> tuple[Path, str] | None:
         """Return the folder and the rest of a path that is in a listed one, or holds one."""
         if ".." not in path.parts and any(

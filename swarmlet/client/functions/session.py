@@ -48,6 +48,7 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         package=getattr(sys.modules.get("__main__"), "__package__", None) or "",
         script=script.relative_to(places.folders[-1]).as_posix() if script else "main.py",
         links=dict(places.links()),
+        times=dict(places.times()),
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",
         log_levels={"": logging.root.level, **levels},

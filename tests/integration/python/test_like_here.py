@@ -284,7 +284,7 @@ import os, pathlib
 from ways import mapped
 SETTINGS = {"folder": os.path.abspath("data")}
 def read(_, other=os.path.abspath("main.py")):
-    return SETTINGS and open("data/n").read()
+    return SETTINGS and open("data/n").read(), os.path.getmtime("data/n")
 mapped(lambda _: pathlib.Path("data/n").write_text("2"), [0], files=["data"])
 print(mapped(read, [os.path.abspath("data/*.csv")], files=["data"]))
 """
@@ -294,8 +294,9 @@ def test_each_map_gets_the_files_as_they_are_here_and_paths_that_lead_nowhere_ar
     tmp_path: Path,
 ) -> None:
     write(tmp_path, {"main.py": WITH_FILES, "data/n": "1"})
+    os.utime(tmp_path / "data/n", (7, 7))
     done = run(tmp_path, "nodes")
-    assert done.stdout == "['1']\n", done.stderr
+    assert done.stdout == "[('1', 7.0)]\n", done.stderr
     named = re.findall(rf"(\w+) has {tmp_path}/(\S+), which the nodes lack: (\w+)", done.stderr)
     assert {*named} == {
         ("SETTINGS", "data", "use"),

@@ -24,6 +24,7 @@ class Surroundings(TypedDict):
         package: The package of a script that runs by ``python -m``.
         script: The path of the script in the worker's directory, though it is not there.
         links: The further paths of files in that directory, each with the file's own.
+        times: The times of modification of those files, in ns; uploads do not keep them.
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
         log_levels: The levels that loggers were given.
@@ -34,6 +35,7 @@ class Surroundings(TypedDict):
     package: str
     script: str
     links: dict[str, str]
+    times: dict[str, int]
     arguments: list[str]
     log_format: str
     log_levels: dict[str, int]
@@ -52,6 +54,9 @@ def take(given: Surroundings) -> None:
     definitions.use_main_module()
     sys.argv[:] = given["arguments"]
     _link(given["links"], given["script"])
+    for path, modified in given["times"].items():
+        with contextlib.suppress(OSError):  # the upload has left it out
+            os.utime(path, ns=(modified, modified))
     if given["log_format"]:
         with contextlib.suppress(ValueError):  # a format of another style
             logging.basicConfig(format=given["log_format"])
