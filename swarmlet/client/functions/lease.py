@@ -47,7 +47,7 @@ class LeasedWorkload:
         self._api = api
         self._on_renewal = on_renewal
         self._wake = threading.Event()
-        self._is_stopped = False
+        self._is_stopped, self._stopping = False, threading.RLock()
         self._process = os.getpid()
         self.failure: SwarmletError | None = None
         self.has_lapsed = False
@@ -78,13 +78,15 @@ class LeasedWorkload:
 
     def stop(self) -> None:
         """Stop the workload; if the cluster cannot be told, the lease ends it."""
-        if self._is_stopped or not self.is_own:
+        if not self.is_own:
             return
-        self._is_stopped = True
-        self._wake.set()
+        with self._stopping:  # the exit of the program waits for a thread that is telling the cluster
+            if not self._is_stopped:
+                self._is_stopped = True
+                self._wake.set()
+                with contextlib.suppress(SwarmletError, OSError):
+                    self._api.workloads.stop(self.view.workload_id)
         atexit.unregister(self.stop)
-        with contextlib.suppress(SwarmletError, OSError):
-            self._api.workloads.stop(self.view.workload_id)
 
     def _renew(self) -> None:
         # The wall clock goes on while a laptop sleeps.

@@ -167,7 +167,7 @@ class Pickler(_Values):
     def _as_path(self, name: str, value: object) -> object:
         """Return a global for a worker, and warn if it is a path of this machine that stays here."""
         if type(value) is str and os.path.isabs(value) and (moved := self._moved(PurePath(value))):  # noqa: PTH117 - any text
-            return _Call(str, (moved,))
+            return _Call(str.format, ("{}/" if value.endswith(("/", os.sep)) else "{}", moved))
         warn_of_paths(name, value, self._notes)
         return value
 

@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Iterator, Mapping
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 from pathlib import Path, PurePath
 from types import FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
@@ -14,7 +14,8 @@ from typing import Any, Final, NamedTuple
 from swarmlet.client.environment.preparation import main_file
 
 #: How much of a value is searched for paths: the items of one collection, and the parts in all.
-_MOST_ITEMS, _MOST_PARTS = 30, 100
+_MOST_ITEMS, _MOST_PARTS = 30, 200
+_PLACEHOLDERS: Final = frozenset("*?[{%")
 _LONGEST_PATH: Final = 4096
 
 
@@ -40,9 +41,13 @@ class Places(NamedTuple):
                     yield path.relative_to(listed.parent).as_posix(), path.stat().st_mtime_ns
 
     def split(self, path: PurePath) -> tuple[Path, str] | None:
-        """Return the folder and the rest of a path that is in a listed one, or holds one."""
+        """Return the folder and the rest of a path that is in a listed one, or holds one.
+
+        Of a pattern or a template, the folders before its first placeholder count.
+        """
+        fixed = PurePath(*takewhile(_PLACEHOLDERS.isdisjoint, path.parts))
         if ".." not in path.parts and any(
-            path.is_relative_to(one) or one.is_relative_to(path) for one in self.listed
+            path.is_relative_to(one) or one.is_relative_to(fixed) for one in self.listed
         ):
             for folder in reversed(self.folders):
                 if path.is_relative_to(folder):
@@ -51,15 +56,17 @@ class Places(NamedTuple):
 
     def is_left_behind(self, path: PurePath) -> bool:
         """Return whether a path names a file or folder of the project that workers do not have."""
-        is_inside = any(path.is_relative_to(folder) and folder.parent != folder for folder in self.folders)
-        return is_inside and not self.split(path) and os.path.exists(path)  # noqa: PTH110 - never fails
+        return self._is_inside(path) and not self.split(path) and os.path.exists(path)  # noqa: PTH110 - never fails
+
+    def _is_inside(self, path: PurePath) -> bool:
+        return any(path.is_relative_to(folder) and folder.parent != folder for folder in self.folders)
 
     def lost_path(self, value: object) -> str | Path | None:
         """Return a path among the first parts of a value that workers lack; only a ``Path`` is redirected."""
         parts = [value]
         for part in islice(parts, _MOST_PARTS):
             if type(part) is str and len(part) < _LONGEST_PATH and os.path.isabs(part):  # noqa: PTH117 - any text
-                if self.split(PurePath(part)) or self.is_left_behind(PurePath(part.partition("*")[0])):
+                if self.split(PurePath(part)) or self._is_inside(PurePath(part)):
                     return part
             elif isinstance(part, Path):
                 if self.is_left_behind(part):
@@ -78,7 +85,8 @@ def parts_of(value: Any) -> list[object]:
         if isinstance(value, partial | MethodType):
             return [value.args, value.keywords] if isinstance(value, partial) else [value.__self__]
         if isinstance(value, list | tuple | set | dict):
-            return [*islice(value.values() if isinstance(value, dict) else value, _MOST_ITEMS)]
+            values = value.values() if isinstance(value, dict) else ()
+            return [*islice(values, _MOST_ITEMS), *islice(value, _MOST_ITEMS)]
         return [one for name, one in islice(vars(value).items(), _MOST_ITEMS) if not name.startswith("_")]
     return []
 

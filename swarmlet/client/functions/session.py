@@ -35,6 +35,7 @@ class Session:
         if options.initializer:
             self.notes.originals.update(options.initializer.originals)
             self.notes.of_initializer = options.initializer.objects
+        self.notes.originals.update((str(folder), folder) for folder in options.places.folders)
         zone = ("", b"") if keeps_zone else _time_zone()
         self.surroundings = _surroundings(options.places, *zone)
         self.is_open = True
@@ -48,6 +49,7 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         package=getattr(sys.modules.get("__main__"), "__package__", None) or "",
         script=script.relative_to(places.folders[-1]).as_posix() if script else "main.py",
         links=dict(places.links()),
+        folder=str(places.folders[-1]) if places.listed else "",
         times=dict(places.times()),
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",

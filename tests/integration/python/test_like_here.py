@@ -282,7 +282,7 @@ def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in
 WITH_FILES = """
 import os, pathlib
 from ways import mapped
-SETTINGS = {"folder": os.path.abspath("data")}
+SETTINGS = {os.path.abspath("data"): "a key"}
 def read(_, other=os.path.abspath("main.py")):
     return SETTINGS and open("data/n").read(), os.path.getmtime("data/n")
 mapped(lambda _: pathlib.Path("data/n").write_text("2"), [0], files=["data"])
@@ -303,6 +303,25 @@ def test_each_map_gets_the_files_as_they_are_here_and_paths_that_lead_nowhere_ar
         ("read", "main.py", "name"),
         ("input", "data/*.csv", "use"),
     }
+
+
+PATHS = """
+import glob, os, pathlib
+from ways import mapped
+DATA = os.getcwd() + "/data/"
+PATTERN, TEMPLATE = DATA + "*.csv", DATA + "{}.csv"
+def read(name):
+    return open(DATA + "t.csv").read(), len(glob.glob(PATTERN)), open(TEMPLATE.format(name)).read()
+def paths(_):
+    return pathlib.Path(__file__).parent / "data/t.csv", pathlib.Path("data/t.csv").resolve()
+for files in (["data"], ["data/t.csv"]):
+    print(mapped(read, ["t"], files=files), mapped(paths, [0], files=files))
+"""
+
+
+def test_paths_and_patterns_lead_to_the_copies_of_files_and_back(tmp_path: Path) -> None:
+    write(tmp_path, {"main.py": PATHS, "data/t.csv": "1"})
+    same_output(tmp_path)
 
 
 BY_NAME = """

@@ -27,8 +27,16 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return definitions.original, (token,)
         for home in definitions.homes:
             if type(value) is type(home) and value.is_relative_to(home):
-                return operator.truediv, (home, str(value.relative_to(home)))
+                return operator.truediv, (home, _as_in_client(str(value.relative_to(home))))
         return super().reducer_override(value)
+
+
+def _as_in_client(path: str) -> str:
+    """Return the client's path for one in the worker's directory, whose links may have been resolved."""
+    if any(f"{path}/".startswith(f"{own}/") for own in definitions.own_paths.values()):
+        return path
+    first, slash, rest = path.partition("/")
+    return definitions.own_paths.get(first, first) + slash + rest
 
 
 def returned(result: object, *, is_json: bool) -> list[wire.Bytes]:

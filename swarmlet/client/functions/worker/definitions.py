@@ -33,6 +33,8 @@ _directory = ["."]
 tokens: dict[int, Hashable] = {}
 #: The worker's directory as a ``Path``, once it stands for a folder of the client.
 homes: list[Any] = []
+#: The path in that folder of each file that has only its name here.
+own_paths: dict[str, str] = {}
 
 
 def use_main_module() -> None:

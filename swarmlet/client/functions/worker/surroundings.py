@@ -24,6 +24,7 @@ class Surroundings(TypedDict):
         package: The package of a script that runs by ``python -m``.
         script: The path of the script in the worker's directory, though it is not there.
         links: The further paths of files in that directory, each with the file's own.
+        folder: The folder of the client that the directory stands for, if it has any of its files.
         times: The times of modification of those files, in ns; uploads do not keep them.
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
@@ -35,6 +36,7 @@ class Surroundings(TypedDict):
     package: str
     script: str
     links: dict[str, str]
+    folder: str
     times: dict[str, int]
     arguments: list[str]
     log_format: str
@@ -54,6 +56,9 @@ def take(given: Surroundings) -> None:
     definitions.use_main_module()
     sys.argv[:] = given["arguments"]
     _link(given["links"], given["script"])
+    if given["folder"]:
+        definitions.path_in(given["folder"], "")
+        definitions.own_paths.update((own, path) for path, own in given["links"].items())
     for path, modified in given["times"].items():
         with contextlib.suppress(OSError):  # the upload has left it out
             os.utime(path, ns=(modified, modified))
