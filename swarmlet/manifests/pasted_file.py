@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from msgspec import UNSET
@@ -54,11 +54,7 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
     if "env_file" in compose and not pasted.variables:
         warnings.append("--env-file sets nothing: paste the lines of that file under Variables")
-    app = bundle.requests[0].app if compose and "container_name" not in compose and not faults else None
-    if app and any(item.spec.app == app for item in facts.all_workloads):
-        warnings.append(
-            f"this replaces the app {app}, and gets its data. To run a second one, add  --name NAME"
-        )
+    warnings += _beside_others(compose, bundle.requests[0], facts) if compose and bundle.requests else ()
     if folder.mounted:
         warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
     shared_later = tuple(dict.fromkeys(one.host_path for one in bundle.shared_later))
@@ -85,6 +81,19 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
         secrets=dict(bundle.secrets),
         contents=bundle.uploads.contents,
     )
+
+
+def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[str]:
+    """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
+    specs = [item.spec for item in facts.all_workloads]
+    if "container_name" not in compose and any(spec.app == request.app for spec in specs):
+        yield f"this replaces the app {request.app}, and gets its data. To run a second one, add  --name NAME"
+    taken = {volume.name for spec in specs if spec.app != request.app for volume in spec.volumes}
+    if names := sorted(taken.intersection(request.app_volumes or ())):
+        yield (
+            f"this app does not share {few(names, 5)} with other apps: each has volumes of its own. To share"
+            " files, mount a host folder in both, or put both services into one Compose file"
+        )
 
 
 def _environment(compose: str, variables: str) -> dict[str, str]:

@@ -30,6 +30,12 @@ def is_shortened(name: str) -> bool:
     return len(name) >= _MOST_LETTERS - 1
 
 
+def unique_name(path: str, target: str = "") -> str:
+    """Return the name with a hash that a volume gets where other paths may have its usual name."""
+    name = name_of(path) or name_of(target)
+    return free_name(name, path, [name])
+
+
 def free_name(name: str, path: str, taken: Collection[str]) -> str:
     """Return the name of a volume, with a part of the path's hash if another volume has that name."""
     if name and name not in taken:

@@ -28,6 +28,7 @@ from swarmlet.model.oci import short_name
 from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.uploads import ImageView
+from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.system import portable
 
 #: Lines of a failed build that are shown.
@@ -144,7 +145,7 @@ def with_images(
         SwarmletError: ``SWL-539`` when an image cannot be built, or as :func:`upload`.
     """
     pushed = api.images.list().items if builds else ()
-    workloads, named = [], dict[str | None, str]()
+    workloads, named = [], dict[str, str]()
     made: dict[tuple[object, ...], ImageView] = {}
     for workload in request.workloads:
         if build := builds.get(workload.name):
@@ -171,12 +172,22 @@ def with_images(
                         api, reporter, builder.socket, ids, image
                     )
                 _remove(api, (other for other in earlier.values() if other.name != image))
-            named[build.image] = image
+            named[short_name(build.image or name)] = image
             workload = replace(workload, image=image)  # noqa: PLW2901 - the same with its image
         workloads.append(workload)
-    # Other services may use a built image by its name in the file.
-    renamed = (replace(one, image=named.get(one.image, one.image)) for one in workloads)
-    return replace(request, workloads=tuple(renamed))
+    return replace(request, workloads=tuple(_with_built(one, named) for one in workloads))
+
+
+def _with_built(workload: SubmitRequest, built: Mapping[str, str]) -> SubmitRequest:
+    """Return a workload with the images that other services build, by the names that Compose gives them."""
+
+    def image_for(name: str) -> str:
+        return built.get(short_name(name), name)
+
+    steps = workload.before and tuple(
+        replace(one, image=one.image and image_for(one.image)) for one in workload.before
+    )
+    return replace(workload, image=workload.image and image_for(workload.image), before=steps)
 
 
 def _remove(api: Api, images: Iterable[ImageView]) -> None:

@@ -194,6 +194,21 @@ def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_p
     assert [[one.read_text() for one in path.iterdir()] for path in paths.values()] == [["a\n"], ["b\n"], []]
 
 
+def test_after_an_edit_no_path_gets_the_data_of_one_that_looks_alike(home: Home, image: str) -> None:
+    def deploy(*mounts: str) -> subprocess.CompletedProcess[str]:
+        service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: {[*mounts]}'
+        return home.stratoswarm("deploy", project(home, "e", f"  web: {{{service}}}"))
+
+    first = "/srv/nas/Фото:/a", "/srv/x-y/data:/b", "/srv/x/y-data:/c", "/srv/tv-shows:/d"
+    deploy(*first)
+    home.stratoswarm_ok("exec", "web", "--", "touch", "/a/A", "/b/B", "/c/C")
+    assert "unchanged" in deploy(*first).stdout
+    assert "would be missing" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
+    said = deploy("/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g").stderr
+    assert re.findall(r"gets the data that web had at (/\w)", said) == ["/c", "/d"], said
+    assert home.stratoswarm_ok("exec", "web", "--", "find", "/e", "/f", "-type", "f") == "/f/C\n"
+
+
 def test_a_named_volume_is_not_taken_for_a_shared_folder_of_the_same_name(home: Home, image: str) -> None:
     def app(*mounts: str) -> str:
         service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: {["data:/db", *mounts]}'
@@ -394,7 +409,8 @@ def test_an_image_that_no_registry_has_is_built_and_its_earlier_builds_are_remov
         pytest.skip("needs the docker command")
     app = f"gate{uuid.uuid4().hex[:8]}"
     usual = f'image: "127.0.0.1:1/{app}", command: [sh, -c, "cat /word; {STAY}"]'
-    folder = project(home, app, f"  gate: {{build: ., {usual}}}\n  twin: {{{usual}}}")
+    tagged = usual.replace(app, f"{app}:latest")
+    folder = project(home, app, f"  gate: {{build: ., {usual}}}\n  twin: {{{tagged}}}")
     dangling = engine.images(filters={"dangling": True}, quiet=True)
     try:
         for word in ("first", "second"):

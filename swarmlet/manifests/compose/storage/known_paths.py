@@ -132,7 +132,9 @@ class KnownPaths:
         own, target = self._of_service(app, service), from_root(mount.target)
         specs = () if self.adopts else own or self.deployed(app)
         written = [(spec, volume) for spec in specs for volume in spec.volumes if not volume.read_only]
-        names = self._volume_names(mount.source, "") if written else set()
+        # The name of a path with other letters is that of a folder above it, which says little.
+        is_vague = not mount.source.isascii() and target in self.volumes_at(app, service)
+        names = self._volume_names(mount.source, "") if written and not is_vague else set()
 
         def overlaps(volume: Volume) -> bool:
             on_host = any(_is_nested(volume.name, name, "-") for name in names)

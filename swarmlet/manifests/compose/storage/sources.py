@@ -11,7 +11,7 @@ from swarmlet.manifests.compose.storage.mounts import Mount, Paths, normal_path
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import parts_of, text_of
-from swarmlet.model.volume_paths import name_of
+from swarmlet.model.volume_paths import name_of, unique_name
 
 
 def bound_path(volume: Value) -> str:
@@ -66,7 +66,11 @@ def _source(mount: Mount, alike: Sequence[Mount], paths: Paths, app: str) -> str
     if mount.source in lent:
         return mount.source
     known = [mount.source, *written, *paths.spellings(mount.source)]
-    with_volume = [source for source in known if paths.has_volume(app, name_of(source))]
+    with_volume = [
+        source
+        for source in known
+        if any(paths.has_volume(app, name(source)) for name in (name_of, unique_name))
+    ]
     # A path from the root that is not here may mean a folder of another device.
     usable = written if paths.kind(mount.source) is PathKind.MISSING else (*written, *known)
     beside = [source for source in usable if not source.startswith(("/", "~"))]

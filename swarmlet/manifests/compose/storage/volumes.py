@@ -25,7 +25,7 @@ from swarmlet.model.folder_listing import MOST_ENTRIES
 from swarmlet.model.folders import share_command, why_closed
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
-from swarmlet.model.volume_paths import free_name, name_of
+from swarmlet.model.volume_paths import free_name, name_of, unique_name
 from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import MOST_VOLUMES
 
@@ -219,6 +219,7 @@ class _Placing:
             match becomes:
                 case "volume":
                     volumes.append(self._volume(mount, name))
+                    self.lost += self._moved(mount, name)
                 case "file":
                     files[posixpath.normpath(mount.target)] = self._copy(mount, name, content)
         if folders:
@@ -229,6 +230,13 @@ class _Placing:
             configs = content.get("files", entries)
             content["files"] = configs._replace(content={**parts_of(content.get("files")), **files})
         return fields._replace(content=content)
+
+    def _moved(self, mount: Mount, service: str) -> Iterator[Fault]:
+        """Yield a notice if a path gets a volume from another target: a similar path may have made that."""
+        before = self._paths.volumes_at(self._app, service) if mount.is_path else {}
+        places = [at for at, volume in before.items() if volume == self._names[mount.source]]
+        if places and from_root(mount.target) not in places:
+            yield mount.where.fault(f"gets the data that {service} had at {places[0]}")
 
     def _copy(self, mount: Mount, workload: str, fields: Mapping[str, Value]) -> Value:
         """Return a file or folder that comes along with each start; with ``access`` nodes mount it."""
@@ -519,7 +527,8 @@ def _names(
 ) -> dict[str, str]:
     """Return the volume name of each source; two sources never have the same one.
 
-    Where paths would have the same name, each keeps the one that its service has at that place now.
+    Where paths would have the same name, each keeps the one that its service has at that place now. A new
+    path with other letters than those of ASCII, which a name cannot have, gets a hash.
     """
     names = {source: name_of(source) for source in volumes}
     for service, own in mounts.items():
@@ -527,10 +536,13 @@ def _names(
         present = paths.volumes_at(app, service) if of_paths else {}
         for mount in of_paths:
             plain, now = name_of(mount.source) or name_of(mount.target), present.get(from_root(mount.target))
-            if now in {plain, free_name(plain, mount.source, [plain])} and now not in names.values():
+            if now in {plain, unique_name(mount.source, mount.target)} and now not in names.values():
                 names.setdefault(mount.source, now)
     for mount in (mount for own in mounts.values() for mount in own):
         if mount.source and mount.source not in names:
             name = name_of(mount.source) or name_of(mount.target)
-            names[mount.source] = free_name(name, mount.source, names.values())
+            unique = unique_name(mount.source, mount.target)
+            loses_letters = not mount.source.isascii() and not paths.has_volume(app, name)
+            is_unique = mount.is_path and (loses_letters or paths.has_volume(app, unique))
+            names[mount.source] = unique if is_unique else free_name(name, mount.source, names.values())
     return names
