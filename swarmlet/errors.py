@@ -326,7 +326,7 @@ class Code:
     )
     GROUP_TOKEN_EXPIRED: Final = _entry(
         "SWL-128", RefusedError, Exit.REFUSED,
-        "the token of this machine's group expired {ago} ago ({at})",
+        "the join token of this machine's autoscaling group expired {ago} ago ({at})",
         "this machine has not joined", "put a new token into the launch template; " + _MINT + " --ephemeral",
     )
     GROUP_FULL: Final = _entry(
@@ -772,7 +772,7 @@ class Code:
     )
     CONTENT_REFUSED: Final = _entry(
         "SWL-523", WorkError, Exit.FAILED,
-        "what was brought for {path} cannot be put there: {detail}",
+        "the uploaded files cannot be placed at {path}: {detail}",
         "nothing was started", "correct the uploaded files, and deploy the workload again",
     )
     MOVE_FAILED: Final = _entry(
@@ -829,7 +829,7 @@ class Code:
     )
     GPU_UNAVAILABLE: Final = _entry(
         "SWL-560", WorkError, Exit.FAILED,
-        "the node {node} cannot give it the GPUs that it asks for: {detail}",
+        "the node {node} cannot give the workload the GPUs that it asks for: {detail}",
         "nothing was started", "fix that on {node};  swarmlet profile-hardware  there shows its GPUs",
     )
     GPU_TOOLKIT_MISSING: Final = _entry(
@@ -852,7 +852,7 @@ class Code:
     )
     PACKAGES_MISSING: Final = _entry(
         "SWL-531", WorkError, Exit.FAILED,
-        "it was brought without Python packages for {interpreter}",
+        "the workload was uploaded without Python packages for {interpreter}",
         "nothing was started", "deploy the workload again: that uploads packages for every interpreter that nodes have now",
     )
     WHEEL_DAMAGED: Final = _entry(
@@ -954,7 +954,7 @@ class Code:
     )
     SECRET_UNGIVEN: Final = _entry(
         "SWL-542", WorkError, Exit.FAILED,
-        "the node {node} cannot give it the secret {name}: {detail}",
+        "the node {node} cannot give the workload the secret {name}: {detail}",
         "nothing was started", "{hint}",
     )
     PLACE_UNSEEN: Final = _entry(
@@ -1021,8 +1021,8 @@ class Code:
     )
     RESTORE_UNCERTAIN: Final = _entry(
         "SWL-556", UnreachableError, Exit.UNREACHABLE,
-        "{node} went offline during {name}, while it put the volumes in place",
-        "each volume there is whole, but may be the restored or the earlier one",
+        "{node} went offline during the last step of {name}",
+        "no volume is damaged, but some may not have been replaced yet",
         "when {node} is back, run the same command again with  --replace",
     )
     TRANSFER_FORGOTTEN: Final = _entry(
@@ -1070,9 +1070,9 @@ class Code:
     )
     COPY_NOT_EXACT: Final = _entry(
         "SWL-586", WorkError, Exit.FAILED,
-        "the copy would lack {losses}",
+        "the target node cannot store everything, so the copy would lack {losses}",
         "the original is unchanged",
-        "remove those items if you do not need them, or choose another node;  stratoswarm volume backup  and  volume restore --to NODE --replace  continue without them",
+        "remove those items if you do not need them, or choose another node; to move the data without them, use  stratoswarm volume backup  and then  volume restore --to NODE --replace",
     )
     IMAGE_DIFFERS: Final = _entry(
         "SWL-587", WorkError, Exit.FAILED,
@@ -1095,7 +1095,7 @@ class Code:
     )
     VOLUME_FULL: Final = _entry(
         "SWL-590", WorkError, Exit.FAILED,
-        "it wrote more than its volume {name} may hold: {size} of {limit}",
+        "the volume {name} is over its size limit: {size} of {limit}",
         "the data stays where it is", "deploy the workload again with a larger  size  for that volume",
     )
     VOLUME_NOT_FOUND: Final = _entry(
@@ -1116,8 +1116,8 @@ class Code:
     )
     SCRATCH_FULL: Final = _entry(
         "SWL-594", WorkError, Exit.FAILED,
-        "it wrote more than its scratch directories may hold: {size} of {limit}",
-        "its volumes stay",
+        "the workload's temporary files are over their size limit: {size} of {limit}",
+        "its volumes are kept",
         "deploy the workload with a larger size in  container: {{scratch: SIZE}},  or in an emptyDir's sizeLimit",
     )
     FUNCTION_LATE: Final = _entry(
@@ -1564,8 +1564,8 @@ class Code:
     )
     COORDINATOR_CANNOT_GO_BACK: Final = _entry(
         "SWL-747", WorkError, Exit.FAILED,
-        "version {version} failed its probation on the coordinator {name}, and cannot be rolled back: {detail}",
-        "no change was lost; no further coordinator and no node was updated",
+        "version {version} failed on the coordinator {name}, and cannot be rolled back automatically: {detail}",
+        "the cluster's data is intact, and the upgrade has stopped",
         "see its log on its machine; update to a corrected version, or roll back by hand (docs/operate/upgrade.md)",
     )
     NO_RELEASE: Final = _entry(

@@ -33,7 +33,7 @@ def add_restore(parser: Parser) -> None:
         action="append",
         default=[],
         metavar="VOLUME",
-        help="restore only this volume, as NAME or WORKLOAD/NAME, and keep the version that runs; repeatable",
+        help="restore only this volume (NAME or WORKLOAD/NAME), not the app's settings; repeatable",
     )
     parser.add_argument("--as", dest="name", metavar="NAME", help="restore the app under another name")
     parser.add_argument(

@@ -115,7 +115,8 @@ class Adoption:
             return changes
         if waking := [one.service for one in self._containers if not self._engine.keep_stopped(one)]:
             self._reporter.warn(
-                f"the engine may start Compose's {few(waking, 5)} at the next boot: remove them"
+                f"the old Compose containers of {few(waking, 5)} may start again at the next boot; to remove"
+                " them, run  docker compose down"
             )
         self._reporter.say(
             f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"

@@ -238,7 +238,7 @@ class _Talk:
         refusal = None if topic is None else self._context.access.refusal(topic.role, part=topic.part)
         if topic is None and request.topic != "logs":
             known = ", ".join((*TOPICS, "logs"))
-            failure = invalid_request(f"there is no topic {request.topic[:40]!r}", f"known: {known}")
+            failure = invalid_request(f"there is no topic {request.topic[:40]!r}", f"use one of: {known}")
         elif refusal is not None:
             failure = refusal
         elif len(self._tasks) >= MOST:

@@ -114,7 +114,7 @@ def downward(draft: Draft, source: Part) -> str | None:
             "resources", "limits", name
         )
         if not amount:
-            reference.warn("is left out: the container has no such limit")
+            reference.warn("is ignored, because the container does not set that limit or request")
             return None
         return str(math.ceil(amount.quantity() / (reference.at("divisor").quantity() or 1)))
     if not source.at("fieldRef"):

@@ -63,7 +63,7 @@ def test_a_replica_that_fills_its_volume_is_ended_with_that_reason(tmp_path: Pat
             words = ("sh", "-c", "head -c 9000000 /dev/zero > data/file; exec sleep 600")
             await node.run(assignment(command=words, volumes=small))
             last = await node.until_state(State.FAILED)
-            assert "more than its volume data may hold" in last.reason
+            assert "the volume data is over its size limit" in last.reason
             assert node.supervisor.volumes.kept()[0].size > 5_000_000  # it may be ended while it writes
 
     asyncio.run(act())

@@ -71,8 +71,8 @@ def refuse_running(cluster: ClusterState, present: Mapping[str, str], taken: Map
     specs = (row.spec for name in names for row in _running(cluster, name))
     if running := " ".join(dict.fromkeys(f"{spec.app}/{spec.own_name}" for spec in specs)):
         raise invalid_request(
-            f"{' and '.join(taken)} can take over the volumes of a service that has left the file only after"
-            f" you stop {running}",
+            f"the volumes for {' and '.join(taken)} are still in use by {running}, which the Compose file no"
+            " longer contains",
             f"stratoswarm stop {running}  and deploy again: the data is kept",
         )
 

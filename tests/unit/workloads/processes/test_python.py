@@ -133,7 +133,7 @@ def test_an_interpreter_that_is_none_leaves_no_bytecode(tmp_path: Path, script: 
 
 def test_packages_for_another_interpreter_are_not_taken(tmp_path: Path) -> None:
     packages = Packages(tmp_path, Brought(tmp_path))  # type: ignore[arg-type]
-    with pytest.raises(SwarmletError, match="brought without Python packages for Python 3"):
+    with pytest.raises(SwarmletError, match="uploaded without Python packages for Python 3"):
         asyncio.run(packages.get(python("1", "one", Interpreter("cp399")), spawn))
 
 

@@ -86,7 +86,7 @@ async def test_who_writes_too_much_into_one_is_told_and_its_data_stays(tmp_path)
     assert here.left() < 0
     (full,) = here.too_full()
     assert full.assignment_id == "w.0.1"
-    assert "may hold: 1.5 MB of 1 MB" in full.why
+    assert "size limit: 1.5 MB of 1 MB" in full.why
     await here.take_back("w.0.1")
     assert not here.limited
     assert list(here.usage()) == ["volume w.0.data"]
