@@ -92,12 +92,12 @@ class KnownPaths:
         """Return a volume that an application once had for a shared path, and does not mount now."""
         if (folder := self._unused(app, path)) is None or not self._of_app(app):
             return None
-        mounted = {volume.name for spec in self.deployed(app) for volume in spec.volumes}
-        switched = {name_of(one.path) for one in self._facts.folders if app in one.apps}
-        names = self._volume_names(path, name) - mounted - switched  # two long paths may have one name
-        left = (
-            one for one in self._facts.volumes if one.app == app and one.name in names and not one.replica
-        )
+        specs = self.deployed(app)
+        names = self._volume_names(path, name) - {volume.name for spec in specs for volume in spec.volumes}
+        # Two long paths may have one name, so the volume may belong to a folder that its service uses now.
+        switched = {(spec.name, name_of(one.host_path or "")) for spec in specs for one in spec.folders or ()}
+        own = (one for one in self._facts.volumes if one.app == app and not one.replica)
+        left = (one for one in own if one.name in names and (one.workload, one.name) not in switched)
         return next((FolderCopy(one.workload, one.name, folder.name, folder.path) for one in left), None)
 
     def _unused(self, app: str, path: str) -> LentPath | None:
