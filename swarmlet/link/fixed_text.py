@@ -8,12 +8,13 @@ from collections.abc import AsyncIterator
 
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.system.private_files import memory_file
 
 
 @contextlib.asynccontextmanager
 async def memory_source(words: bytes) -> AsyncIterator[StreamDescriptors]:
     """Hold ``words`` in memory during a block, so that a stream can send them."""
-    memory = os.memfd_create("said")
+    memory = memory_file("said")
     try:
         os.write(memory, words)
         os.lseek(memory, 0, os.SEEK_SET)

@@ -12,6 +12,8 @@ import ssl
 from collections.abc import Iterator
 from typing import Final
 
+from swarmlet.system.private_files import memory_file
+
 Context = ssl.SSLContext
 
 _PIECE: Final = 64 * 1024
@@ -62,7 +64,7 @@ def server_context(chain: bytes, key: bytes) -> Context:
     context.num_tickets = 0  # each connection does the whole handshake
     context.set_alpn_protocols(_SPOKEN)
     # The library reads only files, and this key must not be on a disk.
-    memory = os.memfd_create("key", os.MFD_CLOEXEC)
+    memory = memory_file("key")
     try:
         with open(memory, "wb", closefd=False) as file:
             file.write(key + b"\n" + chain)

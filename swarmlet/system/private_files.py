@@ -9,6 +9,19 @@ from typing import IO
 
 #: Above this number one flush of all disks is quicker than one for each file.
 _FEW_FILES = 32
+_MFD_CLOEXEC = 1
+
+
+def memory_file(name: str) -> int:
+    """Return the descriptor of a new file that exists only in memory. Only for Linux."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name)
+    import ctypes  # noqa: PLC0415 - only for a Python that was built for an old glibc, such as conda's
+
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def save(path: Path, content: bytes) -> None:

@@ -135,9 +135,17 @@ class ContainerExecSession(Attached):
 def _end(pid: int, container_id: str) -> None:
     """Kill a process if it belongs to the container; for this agent its id may mean another process."""
     with contextlib.suppress(OSError):
+        if not hasattr(os, "pidfd_open"):  # conda's Python lacks it
+            if _is_in_container(pid, container_id):
+                os.kill(pid, signal.SIGKILL)
+            return
         process_fd = os.pidfd_open(pid)
         try:
-            if container_id in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8", errors="replace"):
+            if _is_in_container(pid, container_id):
                 signal.pidfd_send_signal(process_fd, signal.SIGKILL)
         finally:
             os.close(process_fd)
+
+
+def _is_in_container(pid: int, container_id: str) -> bool:
+    return container_id in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8", errors="replace")
