@@ -14,7 +14,7 @@ from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import context_files
 from swarmlet.client.api import Api
-from swarmlet.client.connection import authority_of
+from swarmlet.client.connection import authority_of, default_context
 from swarmlet.client.context_files import LOCAL, ContextInfo
 from swarmlet.client.endpoints import There
 from swarmlet.client.inputs import piped_text
@@ -78,6 +78,10 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
     name, role, facts = _by_token(args, render) if args.server else _by_invitation(args, render)
     context_files.choose(name)
     render.out(f"logged in to {facts.cluster} as {facts.user} ({role.value})")
+    if default_context() != name:
+        render.warn("a STRATOSWARM_ environment variable selects another cluster in this shell")
+        render.say(f"next: stratoswarm nodes ls --context {name}")
+        return Exit.DONE
     way_back = f"; for the cluster of this machine: stratoswarm context use {LOCAL}"
     render.say(f"commands use this cluster from now on{way_back if portable.IS_LINUX else ''}")
     render.say("next: stratoswarm nodes ls")

@@ -88,6 +88,12 @@ def share(args: argparse.Namespace, render: Renderer) -> Exit:
             _prepare(folder, config.data_dir, render)
         if args.folders:
             now = _change(config, replace(kept, folders=tuple(folders)))
+    writable = {folder.path for folder in kept.folders if not folder.read_only}
+    for folder in (one for one in new if one.read_only and one.path in writable):
+        render.warn(
+            f"running containers can still write to {folder.path}; an app that mounts it without :ro will"
+            " fail at its next start"
+        )
     if new:
         _open_service(config.data_dir, render)
     rows = [[one.name, one.path, "read-only" if one.read_only else "read-write"] for one in now.folders]

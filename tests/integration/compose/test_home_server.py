@@ -260,6 +260,20 @@ def test_a_wider_or_narrower_mount_hides_no_data(srv: Path, home: Home, image: s
     deploy(*wide)
 
 
+def test_apps_that_see_different_files_at_one_path_get_a_warning(srv: Path, home: Home, image: str) -> None:
+    def deploy(name: str, *options: str) -> str:
+        service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: ["{srv}/music:/music"]'
+        done = home.stratoswarm("deploy", project(home, name, f"  {name}: {{{service}}}"), *options)
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    deploy("ripper")
+    assert "can still write" not in on_node(home, "share", f"{srv}/music").stderr
+    assert "deploy ripper with  --use-shared" in deploy("player", "--dry-run")
+    assert "does not see" not in deploy("ripper", "--use-shared") + deploy("player", "--dry-run")
+    assert "can still write" in on_node(home, "share", f"{srv}/music:ro").stderr
+
+
 def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
     home: Home, image: str, tmp_path: Path
 ) -> None:

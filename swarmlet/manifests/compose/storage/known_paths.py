@@ -16,7 +16,7 @@ from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.spec import Volume
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.volume_paths import name_of
+from swarmlet.model.volume_paths import is_shortened, name_of, unique_name
 from swarmlet.model.volumes import FolderCopy, key_of
 from swarmlet.model.workload import WorkloadSpec
 
@@ -200,6 +200,14 @@ class KnownPaths:
         """Return the names of the volumes of all other applications."""
         others = (item.spec for item in self._facts.all_workloads if item.spec.app not in {"", app})
         return {volume.name for spec in others for volume in spec.volumes}
+
+    def apps_with_volume(self, path: str) -> set[str]:
+        """Return the running applications that write to a volume in place of a path from the root."""
+        name = name_of(path) if path.isascii() else unique_name(path)
+        if is_shortened(name) or "-" not in name:  # it may stand for another path, or a named volume
+            return set()
+        specs = (one.spec for one in self._facts.all_workloads if one.spec.app and one.state not in FINISHED)
+        return {spec.app for spec in specs for own in spec.volumes if own.name == name and not own.read_only}
 
 
 def _is_nested(one: str, other: str, separator: str) -> bool:

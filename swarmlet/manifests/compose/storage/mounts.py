@@ -92,6 +92,10 @@ class Paths(LocalPaths, Protocol):
         """Return the names of the volumes of all other applications."""
         ...
 
+    def apps_with_volume(self, path: str) -> set[str]:
+        """Return the running applications that write to a volume in place of a path from the root."""
+        ...
+
 
 class NoPaths:
     """A machine where nothing is there."""
@@ -164,6 +168,9 @@ class NoPaths:
         return False
 
     def volumes_of_others(self, app: str) -> set[str]:  # noqa: ARG002 - as above
+        return set()
+
+    def apps_with_volume(self, path: str) -> set[str]:  # noqa: ARG002 - as above
         return set()
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.compose.storage.host_paths import is_of_system
@@ -35,6 +35,10 @@ _HIDES_FILE: Final = (
 _LACKS_NESTED: Final = (
     "does not get the data that the app had at {at}, which stays in the volume {volume}. To use that data,"
     " put the earlier entry back into the file"
+)
+_KEPT_BY_OTHERS: Final = (
+    "does not see the files that {apps} wrote to {path}, because they are still in a volume. To copy them"
+    " into the folder, deploy {apps} with  --use-shared"
 )
 
 
@@ -76,7 +80,19 @@ def shared_later(
         notices, faults = [], unsure
     nested = _nested(mounts, names, paths, app, {copy.volume for copy in copies})
     found = tuple(dict.fromkeys((*copies, *nested.copies)))
-    return SharedLater(found, notices + nested.notices, faults + nested.faults)
+    notices += [*nested.notices, *_kept_by_others(mounts, names, paths, app)]
+    return SharedLater(found, notices, faults + nested.faults)
+
+
+def _kept_by_others(
+    mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str
+) -> Iterator[Fault]:
+    """Warn about each shared folder for which another app still writes to a volume."""
+    sources = {one.source: one for own in mounts.values() for one in own if one.is_path and not one.is_beside}
+    for source, mount in sources.items():
+        path = paths.whole(source)
+        if paths.lent(app, path, names[source]) and (others := sorted(paths.apps_with_volume(path) - {app})):
+            yield mount.where.fault(_KEPT_BY_OTHERS.format(apps=few(others, 5), path=path))
 
 
 def _moved(copy: FolderCopy, mount: Mount, before: Mapping[str, str]) -> list[Fault]:
