@@ -16,6 +16,7 @@ import docker
 import docker.errors
 
 from tests.fakes.images import build_program, image_tar
+from tests.fakes.waiting import eventually
 
 _MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
 _INDEX = "application/vnd.docker.distribution.manifest.list.v2+json"
@@ -148,10 +149,16 @@ def registry(program_in: Path, refusal: int) -> Iterator[Registry]:
 def forgotten(made: Registry, engine: docker.APIClient) -> Iterator[None]:
     """Remove the images of a registry from an engine at the end."""
     repository = made.image.rpartition(":")[0]
+
+    def listed() -> tuple[list[dict]] | None:
+        with contextlib.suppress(docker.errors.NotFound):  # another test has removed an image meanwhile
+            return (engine.images(),)
+        return None
+
     try:
         yield
     finally:
-        for found in engine.images():
+        for found in eventually(listed, "the list of images")[0]:
             for name in (*(found["RepoTags"] or ()), *(found["RepoDigests"] or ())):
                 with contextlib.suppress(docker.errors.APIError):
                     if name.startswith(repository):

@@ -71,7 +71,7 @@ def test_a_command_runs_like_a_service_that_has_never_run(home: Home, tmp_path: 
         dump = os.urandom(3_000_000)
         assert run("--entrypoint", "cat", given=dump).stdout == dump
         assert b"SWL-501" in run("--entrypoint", "missing").stderr
-        assert b"--publish does not go with --like" in run("-p", "80", "--", "true").stderr
+        assert b"--publish cannot be combined with --like" in run("-p", "80", "--", "true").stderr
 
         screen, terminal = pty.openpty()
         ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 41, 97, 0, 0))

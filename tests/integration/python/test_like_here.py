@@ -116,6 +116,12 @@ def test_the_executor_passes_the_tests_of_cpython(swarm) -> None:
         #: It gives the workers a second to start, and waits for six.
         test_map_timeout = None
 
+        def test_max_workers_negative(self) -> None:
+            """CPython's test expects its own message, and our argument is called ``workers``."""
+            for number in (0, -1):
+                with pytest.raises(ValueError, match="workers"):
+                    self.executor_type(number)
+
     result = unittest.TestResult()
     unittest.defaultTestLoader.loadTestsFromTestCase(Tests).run(result)
     assert (result.failures, result.errors, result.testsRun > 5) == ([], [], True)
