@@ -318,11 +318,20 @@ def _is_marker(value: object) -> bool:
     return is_plain and kind.__reduce_ex__ is object.__reduce_ex__ and object.__getstate__(value) is None
 
 
-@functools.lru_cache(maxsize=256)
 def _place_of(marker: object) -> tuple[ModuleType, str] | None:
     """Return the module and the name under which a node has such an object too."""
     own = type(marker).__module__
-    for name in [*sys.modules] if own == "builtins" else [own]:
+    return _find_anywhere(marker) if own == "builtins" else _find_in([own], marker)
+
+
+@functools.lru_cache(maxsize=256)
+def _find_anywhere(marker: object) -> tuple[ModuleType, str] | None:
+    """Search all modules. Only this slow search is cached, because a cache keeps its keys alive."""
+    return _find_in([*sys.modules], marker)
+
+
+def _find_in(modules: Iterable[str], marker: object) -> tuple[ModuleType, str] | None:
+    for name in modules:
         module = sys.modules.get(name)
         if name not in {MAIN, "__mp_main__"} and type(module) is ModuleType and module.__spec__ is not None:
             for key, value in [*vars(module).items()]:
