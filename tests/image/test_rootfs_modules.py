@@ -275,4 +275,5 @@ def test_every_package_the_agent_depends_on_is_brought() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     required = [Requirement(line) for line in project["dependencies"]]
     needed = {one.name.replace("-", "_") for one in required if not one.marker or one.marker.evaluate()}
+    needed.remove("docker")  # only the client uses it
     assert needed <= {name.lower().replace("-", "_") for name in MANIFEST["agent"]["packages"]}

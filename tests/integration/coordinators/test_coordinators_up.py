@@ -53,7 +53,7 @@ def test_the_node_works_while_nobody_decides_and_after_its_coordinator_was_remov
         assert not works()
         kept = group.start(words, "again.log", **env)
         eventually(works, "the work running without anybody who decides")
-        assert "the cluster has no leader at" in kept.output
+        assert "the cluster has no leader yet" in kept.output
         assert (group.places["three"] / "up.pid").exists()  # else nobody could stop it
         group.cluster_dir = group.places["three"]
         assert "no changes are possible" in group.stratoswarm("cluster", "members").stderr

@@ -139,7 +139,7 @@ def test_a_program_of_this_very_machine_is_no_stranger_on_its_port(cluster: Worl
     refused = cluster.stratoswarm("port-forward", "web", str(port))
     hint = f"stratoswarm port-forward --data-dir {cluster.cluster_dir} web :{port}"
     assert (refused.returncode, hint in refused.stderr) == (1, True)
-    assert f"port {port} is that of web itself" in refused.stderr
+    assert f"port {port} is in use by web itself" in refused.stderr
     with forwarded(cluster, "web") as other:
         assert other != port
         assert fetch(other) == b"0" * 1000
