@@ -43,6 +43,8 @@ from swarmlet.model.workload import longest_stop_s
 _LOOK_S: Final = 0.05
 #: Seconds beyond its grace in which a replica has to end.
 _STOP_S: Final = 60.0
+#: Seconds to wait for the scheduler's next run.
+_PLAN_S: Final = 5.0
 #: Seconds between two questions of how far a copy is.
 _PROGRESS_S: Final = 1.0
 
@@ -135,6 +137,11 @@ class Steps:
             yield
         finally:
             self._hold(dict.fromkeys(ids, ""))
+        # Until the scheduler has run, the workloads seem to lack room, and clients do not wait for those.
+        rows = self.cluster.workloads
+        await self.until(
+            lambda: all(rows[one].pending_reason != reason for one in ids if one in rows), _PLAN_S
+        )
 
     def _hold(self, reasons: Mapping[str, str]) -> None:
         for workload_id, reason in reasons.items():
