@@ -38,7 +38,7 @@ def test_a_rollback_undoes_only_the_last_update_of_an_app(world: World) -> None:
     assert after_rollback("shop") == "new new new"
     assert after_rollback("shop/shop") == "new new old"
     assert after_rollback("shop") == "new old old"
-    assert "shop/SERVICE --to 1" in world.stratoswarm("rollback", "shop", "--to", "1").stderr
+    assert after_rollback("shop", "--to", "1") == "new old old", "only the service of that name"
     assert after_rollback("db", "--to", "1") == "old old old"
     assert world.stratoswarm("rollback", "nothing").returncode == 5
 
@@ -50,6 +50,7 @@ def test_apps_shows_the_true_state_from_deployment_to_restore(world: World) -> N
     file.write_text(file.read_text().replace('"old"', '"web"'))
     world.stratoswarm_ok("deploy", str(file), "--prune")
     world.stratoswarm_ok("run", "--wait", "--", "true")
+    assert "git/SERVICE --to 1" in world.stratoswarm("rollback", "git", "--to", "1").stderr
     assert world.stratoswarm_ok("apps").split()[6:] == ["git", "running", "2/2", "a", "-", "-"]
     world.stratoswarm_ok("backup", "git", backup := str(world.directory / "git.tar"))
     world.stratoswarm_ok("stop", "web")
