@@ -69,7 +69,7 @@ def workload_status(
     changes = [record.state_since_ms for record in current]
     if down := is_down(workload, current, nodes):
         changes += [node.state_since_ms for one in current if (node := nodes.get(one.node_uid))]
-    why = Why(f"{_node_phrase(away)} away") if away else _why(workload, state, current, nodes, failing)
+    why = Why(f"{_node_phrase(away)} offline") if away else _why(workload, state, current, nodes, failing)
     return WorkloadStatus(
         state,
         max(changes, default=workload.created_ms),

@@ -119,7 +119,7 @@ def test_what_a_node_that_is_away_has_not_confirmed_is_still_stopping(
     nodes = {"uid-n": node(state=node_state, state_since_ms=10)}
     found = workload_status(asked, {0: record}, nodes, [record])
     away = stands_as is WorkloadState.STOPPING
-    assert (found.state, found.reason) == (stands_as, "node n is away" if away else "")
+    assert (found.state, found.reason) == (stands_as, "node n is offline" if away else "")
     not_asked = workload_status(workload(on_partition=policy), {0: record}, nodes, [record])
     assert not_asked.state is not WorkloadState.STOPPING
 
@@ -134,7 +134,7 @@ def test_an_older_placement_on_a_node_that_is_away_counts_too() -> None:
     ]
     made.load(nodes, [workload(stopping=True)], rows)
     shown = workload_view(made, made.workloads["w"], ())
-    assert (shown.state, shown.reason) == (WorkloadState.STOPPING, "nodes k and m are away")
+    assert (shown.state, shown.reason) == (WorkloadState.STOPPING, "nodes k and m are offline")
 
 
 def test_every_replica_is_counted_once() -> None:
