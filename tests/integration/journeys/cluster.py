@@ -47,6 +47,8 @@ class Cluster:
         self.journey, self.home, self._stack = journey, home, stack
         self.agents: dict[str, Running] = {}
         self.cells: dict[str, own.Cell] = {}
+        #: The path that a Compose file mounts before any node shares it.
+        self.later = home.directory / "later"
         self._settings: dict[str, dict[str, str]] = {}
         self._use(released.programs(LAST_RELEASE) if journey.event == "upgrade" else programs_under_test())
         home.start_cluster()
@@ -123,7 +125,8 @@ class Cluster:
             list(second.load_image(b"".join(first.get_image(app.IMAGE))))
 
     def _join(self, name: str, allow: str, **settings: str) -> None:
-        token = self.home.token("--allow", allow + ",device" * ("SWARM_FOLDERS" in settings))
+        shares = "SWARM_FOLDERS" in settings or self.journey.action == "use-shared"
+        token = self.home.token("--allow", allow + ",device" * shares)
         is_released = self.journey.event == "upgrade" or "JOURNEY_RELEASE" in os.environ
         shared = "" if is_released else settings.pop("SWARM_FOLDERS", "")
         self._settings[name] = {"SWARM_DOCKER_HOST": "off", **settings}
@@ -133,6 +136,10 @@ class Cluster:
             self._as_owner(name, "share", shared)
         if self.journey.work == "privileged":
             self._as_owner(name, "privileged", "on")
+
+    def share_later(self, node: str) -> Path:
+        self._as_owner(node, "share", str(self.later))
+        return self.later
 
     def _as_owner(self, node: str, *words: str) -> None:
         done = self.home.swarmlet(*words, "--data-dir", str(self.home.directory / node))

@@ -29,15 +29,17 @@ def is_privileged(file: str) -> bool:
     return '"privileged"' in Path(file).read_text()
 
 
-def paste(swarm: Swarm, file: str) -> None:
+def paste(swarm: Swarm, file: str, *, use_shared: bool = False) -> None:
     deployments = swarm.api.deployments
-    found = deployments.translate(
-        PastedFile(text=Path(file).read_text(), privileged=is_privileged(file) or UNSET)
-    )
+    options = {"privileged": is_privileged(file) or UNSET, "use_shared": use_shared or UNSET}
+    found = deployments.translate(PastedFile(text=Path(file).read_text(), **options))
     assert found.request, found.faults
     for digest, content in found.contents.items():
         deployments.upload(digest, iter([content]), len(content), offset=0, size=len(content))
-    deployments.apply(found.request)
+    if found.request.copies:
+        until_transferred(swarm, deployments.apply_with_copies(found.request))
+    else:
+        deployments.apply(found.request)
 
 
 def until_transferred(swarm: Swarm, begun: TransferList) -> None:
@@ -84,6 +86,10 @@ def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
     match step, *words:
         case "deploy", file:
             swarm.deploy(file, privileged=is_privileged(file)) if waits else paste(swarm, file)
+        case "use-shared", file if waits:
+            swarm.deploy(file, privileged=is_privileged(file), use_shared=True)
+        case "use-shared", file:
+            paste(swarm, file, use_shared=True)
         case "revert", name:
             api.workloads.steer_update(name, SteerRequest(action=UpdateAction.REVERT))
         case "scale", name, count:

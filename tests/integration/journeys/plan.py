@@ -17,7 +17,7 @@ DIMENSIONS = {
     "user": ("local-admin", "admin", "operator", "restricted"),
     "front": ("cli", "library", "dashboard", "kubectl"),
     "action": ("deploy", "update", *BAD_UPDATES, "roll-back", "scale", "stop-start", *RESTORES, "migrate",
-               "remove"),
+               "use-shared", "remove"),
     "event": ("no-event", "agent-killed", "engine-restarted", "pruned", "node-lost", "coordinator-restarted",
               "upgrade"),
 }  # fmt: skip
@@ -64,6 +64,9 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a setup task and its service run together": (("setup",), ("spread", "two-replicas")),
     "each replica has its own data": (("two-replicas", "scale"), ("volume", "host-folder")),
     "a backup has only volumes": (RESTORES, ("no-data", "file", "host-folder", "two-replicas")),
+    "only a Compose file has a volume for a path": (
+        ("use-shared",), (*PROCESSES, "kubectl", "no-data", "file", "host-folder", "two-replicas")),
+    "nobody shares a folder on a lost node": (("use-shared",), ("node-lost",)),
     "a scheduled run fails in one way": (("schedule",), BAD_UPDATES[1:]),
     "a pasted file brings no script along": (("script",), ("dashboard",)),
     "only a lost node is recovered": (("recover",), sorted({*DIMENSIONS["event"]} - {"node-lost"})),

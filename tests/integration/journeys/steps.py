@@ -45,6 +45,7 @@ def _command(cluster: Cluster, step: str, name: str, *more: str) -> list[str]:
         return ["volume", "restore", *source, *how, *(["--to", *more] if more else [])]
     return {
         "deploy": ["deploy", name],
+        "use-shared": ["deploy", name, "--use-shared"],
         "revert": ["update", "revert", name],
         "scale": ["scale", "=".join((name, *more))],
         "migrate": ["migrate", name, "--to", *more],

@@ -36,6 +36,7 @@ FIXED = [
     "container,spread,volume,name,admin,cli,migrate,pruned",
     "script,pinned,file,name,operator,library,roll-back,agent-killed",
     "privileged,pinned,volume,front-proxy,admin,library,restore-elsewhere,engine-restarted",
+    "container,one-node,volume,port,admin,cli,use-shared,upgrade",
     "process,pinned,volume,port,operator,cli,remove,no-event",
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.

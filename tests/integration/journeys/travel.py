@@ -12,6 +12,7 @@ from swarmlet.errors import Exit
 from tests.integration.counting import processes
 from tests.integration.journeys import app, rules, steps
 from tests.integration.journeys.cluster import Cluster, Done, cluster_for
+from tests.integration.journeys.compose_file import compose_file
 from tests.integration.journeys.manifests import manifests
 from tests.integration.journeys.observer import Observer, Visit
 from tests.integration.journeys.plan import BAD_UPDATES, RESTORES, Journey
@@ -135,6 +136,8 @@ class _Trip:
             self._expect(lambda _: self._home.workload("store")["running"] == 3, "scaling")
         elif action == "migrate":
             self._migrate("migrate", store, "left")
+        elif action == "use-shared":
+            self._use_shared()
         elif action in {"stop-start", "remove"}:
             self._stop(action)
         elif action in RESTORES:
@@ -167,6 +170,23 @@ class _Trip:
             self._expect(
                 lambda visit: visit.works and self._nodes_of_store() == {"left"}, "a move", _UNWAITED_S
             )
+
+    def _use_shared(self) -> None:
+        """Share the path for which the app has a volume, deploy as before, and then switch to the folder."""
+        folder = self._cluster.share_later("right")
+        if self._try("deploy", self._file()) and (found := [*folder.iterdir()]):
+            self.findings.append(Finding("data", f"a plain deployment wrote {found}"))
+        since = time.monotonic()
+        self._timeline.pauses.append((since, float("inf")))
+        if self._try("use-shared", self._file()):
+            records = folder / "records"
+            self._expect(
+                lambda visit: (
+                    visit.works and records.exists() and visit.record in records.read_text().split()
+                ),
+                "the switch to a host folder",
+            )
+        self._timeline.pauses[-1] = since, time.monotonic()
 
     def _can_run(self) -> bool:
         """Return false for an app that needs the lost node: the rule on status asks for its problem."""
@@ -266,6 +286,8 @@ class _Trip:
     def _file(self, *version, **options) -> str:
         file = self._home.directory / "app.yaml"
         document = app.document(self._journey, *version, **options)
+        if self._journey.action == "use-shared":
+            document = compose_file(document, str(self._cluster.later))
         file.write_text(json.dumps(manifests(document) if self._journey.front == "kubectl" else document))
         return str(file)
 
