@@ -7,37 +7,12 @@ import subprocess
 
 import pytest
 
+from tests.fakes import https_proxy
 from tests.integration import own_engines as own
 from tests.integration.harness import eventually
 from tests.integration.home import Home
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(180)]
-
-PROXY = """
-import asyncio, base64
-
-async def pipe(reader, writer):
-    while data := await reader.read(65536):
-        writer.write(data)
-        await writer.drain()
-    writer.close()
-
-async def serve(reader, writer):
-    head = (await reader.readuntil(b"\\r\\n\\r\\n")).decode()
-    print(head.splitlines()[0], flush=True)
-    if base64.b64encode(b"ana:p@ss").decode() not in head:
-        return writer.write(b"HTTP/1.1 407 Who\\r\\n\\r\\n")
-    far = await asyncio.open_connection(*head.split()[1].split(":"))
-    writer.write(b"HTTP/1.1 200 OK\\r\\n\\r\\n")
-    await asyncio.gather(pipe(reader, far[1]), pipe(far[0], writer))
-
-async def main():
-    server = await asyncio.start_server(serve, "0.0.0.0", 3128)
-    print("listening", flush=True)
-    await server.serve_forever()
-
-asyncio.run(main())
-"""
 
 
 def shell(home: Home, script: str) -> None:
@@ -50,7 +25,7 @@ def test_a_device_joins_and_works_through_https_proxy_unless_no_proxy_names_the_
     home.start_cluster()
     chain = "nft add table inet f; nft 'add chain inet f in { type filter hook input priority 0; }'"
     shell(home, f"{chain}; nft add rule inet f in ip saddr {office.address} reject")
-    proxy = home.start(["/usr/bin/python3", "-c", PROXY], "proxy.log", gate)
+    proxy = home.start(["/usr/bin/python3", https_proxy.__file__, "0.0.0.0:3128"], "proxy.log", gate)
     eventually(lambda: "listening" in proxy.output, "the proxy")
     url = f"http://ana:p%40ss@{gate.address}:3128"
 

@@ -18,8 +18,10 @@ from pathlib import Path
 import pytest
 
 from swarmlet import __version__
+from tests.fakes import https_proxy
 from tests.fakes.releases import Signer
 from tests.image import programs
+from tests.integration.harness import free_port
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
 from tests.machines.roots import USER
@@ -253,6 +255,46 @@ def test_a_service_takes_over_a_running_agent_with_its_directory_and_settings(bo
     assert cluster.nodes() == ["device"]
     assert "kept the volumes that hold data: data of work" in device.run("swarmlet leave --uninstall").text
     assert device.run("ls '/srv/my node'").text.split() == ["volumes", "volumes-known"]
+
+
+def test_folders_that_are_shared_under_a_system_unit_get_backups_also_after_a_power_cut(boot, cluster):
+    device = boot(roots.debian(13), 13)
+    device.run("sh", stdin=cluster.line("--allow", "device"))
+    script = "date >data/day; sleep 86399"
+    cluster.ask(
+        "run", "--name", "work", "--restart", "always", "--volume", "data:data", "--", "sh", "-c", script
+    )
+    folders = {"backups": "/srv/backups", "copies": f"/home/{USER}/copies"}
+    for path in folders.values():
+        print(device.run(f"sudo swarmlet share {path}", user=USER).text)
+    for count in (1, 2):
+        device.until(CONNECTED)
+        device.until("pgrep -f '8639[9]'")
+        for name, path in folders.items():
+            cluster.ask("backup", "work", "--folder", name)
+            assert len(device.run(f"sync; ls {path}/*.tar").text.split()) == count
+        device.power_cycle()
+    device.until(CONNECTED)
+    device.until("pgrep -f '8639[9]'")
+    cluster.ask("restore", "work", "--folder", "copies", "--replace")
+
+
+def test_a_service_keeps_the_proxy_through_which_its_device_joined(tmp_path, cluster, files):
+    with ExitStack() as stack:
+        port = free_port()
+        words = [sys.executable, https_proxy.__file__, f"127.0.0.1:{port}", "127.0.0.1"]
+        stack.callback(stack.enter_context(subprocess.Popen(words)).kill)
+        device = stack.enter_context(Machine(roots.debian(), tmp_path / "device", reaches=[port]))
+        download(device, files, "swarmlet-x86_64")
+        join = "sudo -E /download/swarmlet-x86_64 join --at-boot --token-file -"
+        proxy = f"export https_proxy=http://ana:p%40ss@{HOST}:{port}"
+        print(device.run(f"{proxy}; {join}", user=USER, stdin=cluster.token()).text)
+        device.power_cycle()
+        device.until(CONNECTED)
+        cluster.ask("run", "--wait", "--", "sh", "-c", 'test -z "$https_proxy"')
+        assert not device.run("grep -rls p%40ss /etc /run; true", user=USER).text
+        assert "p%40ss" not in device.run("journalctl -u swarmlet; systemctl show swarmlet").text
+        assert device.run("swarmlet join --at-boot").last_line.startswith("nothing was changed")
 
 
 def test_the_cluster_of_root_comes_back_and_can_be_stopped_and_removed(boot, files):
