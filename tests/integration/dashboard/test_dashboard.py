@@ -151,7 +151,7 @@ def test_a_page_has_no_error_and_is_for_everybody(tab: Tab, where: str) -> None:
 
 def test_devices_can_be_read_as_a_table(tab: Tab) -> None:
     page = tab.open("")
-    button(page, "As a table")
+    button(page, "Table view")
     expect(page.get_by_role("row", name=re.compile("pi ready"))).to_be_visible()
     assert tab.findings() == []
 
@@ -163,7 +163,7 @@ def test_a_page_that_may_not_know_tokens_shows_the_command_that_makes_one(world:
         "localStorage.stratoswarm = JSON.stringify({ session: JSON.parse(localStorage.stratoswarm).session })"
     )
     page.reload()
-    page.get_by_label("How many devices").fill("3")
+    page.get_by_label("Number of devices").fill("3")
     command = page.locator("code", has_text="create-join-token").inner_text().split()
     assert "swarm_join_" in world.stratoswarm_ok(*command[1:])
     world.token("--allow", "docker", "--allow", "exec")
@@ -197,13 +197,13 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
 @pytest.mark.core
 def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     page = tab.open("add")
-    expect(page.get_by_text("only the coordinator's own machine reaches")).to_be_visible()
+    expect(page.get_by_text("works only on the coordinator's machine")).to_be_visible()
     line = page.locator("code", has_text="swarmlet join --token")
     command = line.text_content().split()
     words = [str(BIN / command[0]), *command[1:], "--data-dir", str(world.directory / "shed")]
     world.start(words, "shed.log", SWARM_NODE_NAME="shed", SWARM_API_PORT="0")
     expect(page.get_by_role("heading", name="Joined")).to_be_visible()
-    page.get_by_label("How many devices").fill("5")
+    page.get_by_label("Number of devices").fill("5")
     expect(line).not_to_contain_text(command[-1])  # that one admits one
     assert world.view("cluster", "token", "ls")["items"][0]["max_uses"] == 5
     tab.open("").get_by_role("link", name="shed").click()
@@ -214,7 +214,7 @@ def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
 
 def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> None:
     page = tab.open("add")
-    page.get_by_role("link", name="Let devices ask to join").click()
+    page.get_by_role("link", name="Approve it with a pairing code").click()
     button(page, "Allow join requests")
     command = page.locator("code", has_text="discover-and-join").inner_text().split()
     place = ["--cluster", f"127.0.0.1:{world.port}", "--data-dir", str(world.directory / "barn")]
@@ -223,7 +223,7 @@ def test_a_device_that_asks_is_let_in_by_its_code(world: World, tab: Tab) -> Non
     )
     found = eventually(lambda: re.search(r"pairing code: (\S+) ", device.output), "a code")
     expect(page.locator(".big")).to_have_text(found[1])
-    button(page, "It shows this code")
+    button(page, "Approve")
     world.wait_state("barn", "ready")
     button(page, "Turn off join requests")
     expect(page.get_by_role("button", name="Allow join requests")).to_be_visible()
@@ -237,8 +237,8 @@ def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     page.get_by_role("textbox", name="Command").fill('for i in "a  b"; do echo "$i" $W; done\nsleep 600')
     page.get_by_label("Variables").fill("W=c d")
     page.get_by_label("Memory limit").fill("64")
-    expect(page.get_by_label("It is")).to_have_value("batch")
-    page.get_by_label("It is").select_option("service")
+    expect(page.get_by_label("Run as")).to_have_value("batch")
+    page.get_by_label("Run as").select_option("service")
     page.get_by_role("textbox", name="Name").fill("clock")
     button(page, "Start")
     expect(page.get_by_role("heading", name="clock")).to_be_visible()
@@ -246,7 +246,7 @@ def test_a_command_is_run_changed_and_stopped(tab: Tab) -> None:
     expect(output).to_contain_text("a  b c d")
     page.get_by_role("spinbutton", name="Replicas").fill("2")
     button(page, "Scale")
-    expect(page.get_by_text("2 of 2 replicas run")).to_be_visible()
+    expect(page.get_by_text("2 of 2 replicas running")).to_be_visible()
     button(page, "Restart")
     expect(output.get_by_text("a  b c d")).to_have_count(4)
     page.get_by_role("spinbutton", name="Replicas").fill("0")
@@ -268,7 +268,7 @@ def test_somebody_is_let_in_gets_another_role_and_is_removed(world: World, tab: 
     page.get_by_label("Role").last.select_option("operator")
     button(page, "Invite")
     line = page.locator("code", has_text="stratoswarm login").inner_text().split()
-    expect(page.get_by_text("only the coordinator's own machine reaches")).to_be_visible()
+    expect(page.get_by_text("works only on the coordinator's machine")).to_be_visible()
     for width in (1280, 360):
         page.set_viewport_size({"width": width, "height": 900})
         assert has_one_line(page.get_by_role("button", name=re.compile("Copy: stratoswarm login")))
@@ -286,7 +286,7 @@ def test_somebody_is_let_in_gets_another_role_and_is_removed(world: World, tab: 
     assert "SWL-705" in ana.run("ps").stderr.decode()
     card.get_by_role("button", name="Remove ...").click()
     card.get_by_role("button", name="Remove ana").click()
-    expect(page.get_by_text("Nobody uses the cluster from another machine")).to_be_visible()
+    expect(page.get_by_text("No users yet")).to_be_visible()
     world.stratoswarm_ok("nodes", "uncordon", "pi")
 
 
@@ -388,7 +388,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
     token = next(word for word in made.split() if word.startswith("swarm_api_"))
     with Site(browser, f"https://{API}/#t={token}").tab() as tab:
         page = tab.open("workloads")
-        expect(page.get_by_text("Nothing runs yet")).to_be_visible()
+        expect(page.get_by_text("No apps yet")).to_be_visible()
         expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Apps"])
         page = tab.open("nodes/pi")
         expect(page.get_by_text("room=lab")).to_be_visible()
@@ -481,8 +481,8 @@ def test_a_port_is_published_and_opened_in_a_tab(world: World, tab: Tab) -> None
     page.get_by_role("link", name="Run an app").click()
     page.get_by_label("Command", exact=True).first.check()
     page.get_by_role("textbox", name="Command").fill(f"exec python3 -m http.server {port} --bind 127.0.0.1")
-    page.get_by_label("It listens on port").fill(str(port))
-    page.get_by_label("Publish it at").fill(str(free_port()))
+    page.get_by_label("Port that the app listens on").fill(str(port))
+    page.get_by_label("Published port").fill(str(free_port()))
     page.get_by_role("textbox", name="Name").fill("My Web")
     button(page, "Start")
     expect(page.get_by_role("alert")).to_contain_text("use the name my-web")
@@ -515,7 +515,7 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     tab.open("workloads/sign")
     expect(page.get_by_role("row", name=re.compile("^2 "))).to_contain_text("files sign.txt")
     expect(page.get_by_text("root deployed pasted: sign changes files sign.txt.")).to_be_visible()
-    button(page, "Roll back to this one: version 1")
+    button(page, "Roll back: version 1")
     button(page, "Roll back to version 1")
     expect(page.get_by_role("region", name="Logs").get_by_text("it says one")).to_have_count(2)
     page.reload()
@@ -533,7 +533,7 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
 
 def test_an_administrator_allows_a_privileged_service_by_a_checkbox(tab: Tab) -> None:
     page = tab.open("run/file")
-    box, allow = page.get_by_role("textbox", name="A Compose file"), page.get_by_label("Give it the access")
+    box, allow = page.get_by_role("textbox", name="A Compose file"), page.get_by_label("Grant the privileges")
     box.fill("docker run --privileged --name hub nginx")
     button(page, "Check")
     expect(allow).not_to_be_checked()
@@ -548,7 +548,7 @@ def test_an_administrator_allows_a_privileged_service_by_a_checkbox(tab: Tab) ->
 def test_pasted_manifests_are_checked_and_stored(world: World, tab: Tab) -> None:
     page = tab.open("run/file")
     page.get_by_role("textbox", name="A Compose file").fill(MANIFEST)
-    page.get_by_label("Name of the app").fill("kube")
+    page.get_by_label("App name").fill("kube")
     button(page, "Check")
     expect(page.get_by_role("heading", name="What would change in kube")).to_be_visible()
     button(page, "Deploy")
@@ -566,7 +566,7 @@ def test_each_template_passes_its_check_and_a_dropped_file_fills_the_box(tab: Ta
         page.locator("button.card").nth(number).click()
         files = page.evaluate_handle(DROPPED, [".env", "PASSWORD=secret"])
         box.dispatch_event("drop", {"dataTransfer": files})
-        expect(page.get_by_label("As in .env")).to_have_value("PASSWORD=secret")
+        expect(page.get_by_label("Variables in .env format")).to_have_value("PASSWORD=secret")
         with page.expect_response("**/translation") as answer:
             button(page, "Check")
         assert answer.value.json()["faults"] == []
@@ -647,7 +647,7 @@ def test_a_port_that_is_not_published_is_opened_for_me(world: World, tab: Tab) -
     eventually(lambda: any(one.laddr.port == int(port) for one in psutil.net_connections()), "the server")
     page = tab.open("workloads/hidden")
     button(page, "Port forward ...")
-    button(page, "Forward it")
+    button(page, "Forward port")
     with page.expect_popup() as opened:
         page.get_by_role("link", name="Open 127.0.0.1").click()
     expect(opened.value.get_by_role("heading")).to_contain_text("Directory listing")
@@ -659,7 +659,7 @@ def test_a_failed_update_is_on_the_first_page_and_one_message(world: World, tab:
     file, page = world.directory / "shop.yaml", tab.open("events/notifications")
     with receiver() as server:
         page.get_by_label("URL").fill(f"ntfy://{server.address}/home")
-        button(page, "Add it and send a test message")
+        button(page, "Add and send a test message")
         expect(page.get_by_text("ntfy received the test message.")).to_be_visible()
         assert tab.findings() == []
         tab.open("")
@@ -696,9 +696,9 @@ def test_a_phone_is_let_in_and_a_switch_shuts_it_out(world: World, browser: Brow
         button(page, "Turn off remote access")
         expect(page.get_by_role("switch")).not_to_be_checked()
         expect(page.get_by_text("STRATOSWARM_API")).to_be_visible()
-        expect(phone.page.get_by_text("does not answer")).to_be_visible()
+        expect(phone.page.get_by_text("is not responding")).to_be_visible()
         assert API in world.stratoswarm_ok("cluster", "api", "on", API)
-        expect(phone.page.get_by_text("does not answer")).to_have_count(0)
+        expect(phone.page.get_by_text("is not responding")).to_have_count(0)
         phone.errors.clear()
     world.stratoswarm_ok("users", "rm", "phone")
 
@@ -727,8 +727,8 @@ def test_a_secret_is_set_and_removed(world: World, tab: Tab) -> None:
     page, value = tab.open("storage/secrets"), "s\u00e9same\nouvre"
     page.get_by_label("Name").fill("door")
     page.get_by_label("Value").fill(value)
-    button(page, "Set it")
-    expect(page.get_by_text("door is set.")).to_be_visible()
+    button(page, "Save secret")
+    expect(page.get_by_text("door was saved.")).to_be_visible()
     expect(page.get_by_label("Value")).to_have_value("")
     said = world.stratoswarm_ok(
         "run", "--attach", "--secret", "door", "--", "sh", "-c", "cat $SWARM_SECRETS/door"
@@ -736,7 +736,7 @@ def test_a_secret_is_set_and_removed(world: World, tab: Tab) -> None:
     assert said == value
     page.get_by_label("Name").fill("spare")
     page.get_by_label("Value").fill("x")
-    button(page, "Set it")
+    button(page, "Save secret")
     button(page, "Remove spare ...")
     button(page, "Remove spare")
     expect(page.get_by_role("row", name=re.compile("^spare"))).to_have_count(0)
@@ -769,23 +769,23 @@ def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World
     page.get_by_role("link", name="Backups").click()
     for is_over_data in (False, True):
         page.get_by_role("button", name=re.compile("^Restore db of")).click()
-        expect(page.get_by_text("Its current data on nas is deleted permanently")).to_have_count(
+        expect(page.get_by_text("Its current data on nas will be deleted permanently")).to_have_count(
             int(is_over_data)
         )
         assert tab.findings() == []
-        page.get_by_label("On the node").select_option("pi")
-        expect(page.get_by_text("is deleted permanently")).to_have_count(0)
-        expect(page.get_by_text("Its data on nas stays there")).to_have_count(int(is_over_data))
-        page.get_by_label("On the node").select_option("nas")
+        page.get_by_label("Restore on node").select_option("pi")
+        expect(page.get_by_text("will be deleted permanently")).to_have_count(0)
+        expect(page.get_by_text("Its data on nas is kept")).to_have_count(int(is_over_data))
+        page.get_by_label("Restore on node").select_option("nas")
         button(page, "Restore db")
         expect(page.get_by_text("is in place on nas")).to_have_count(1 + is_over_data)
         (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
         eventually(lambda file=file: file.read_text() == "kept\n" * 2, "one start on the data of the backup")
 
-    page.get_by_label("A backup on your machine").set_input_files(next(folder.glob("*.tar")))
-    page.get_by_label("As a copy named").fill("twin")
-    page.get_by_label("On the node").select_option("nas")
-    button(page, "Check only")
+    page.get_by_label("Backup file").set_input_files(next(folder.glob("*.tar")))
+    page.get_by_label("Restore as a copy named").fill("twin")
+    page.get_by_label("Restore on node").select_option("nas")
+    button(page, "Check without restoring")
     expect(page.get_by_text("can be restored")).to_be_visible()
     assert not world.workload("twin").get("spec")
     button(page, "Restore twin")
@@ -839,7 +839,7 @@ def test_a_command_with_an_open_quote_and_a_line_for_docker_are_not_sent(tab: Ta
     expect(command).to_be_focused()
     command.fill("echo boom; exit 1")
     button(page, "Start")
-    expect(page.get_by_role("alert")).to_contain_text("No shell reads the command of an image")
+    expect(page.get_by_role("alert")).to_contain_text("does not run in a shell")
 
 
 # ---- what must not happen
@@ -974,7 +974,7 @@ def test_ctrl_c_ends_the_server_and_its_page_says_so(world: World, browser: Brow
         page = tab.open("workloads/talker")
         dashboard.server.process.send_signal(signal.SIGINT)
         assert dashboard.server.process.wait(10) == 0
-        expect(page.get_by_role("status")).to_contain_text("does not answer")
+        expect(page.get_by_role("status")).to_contain_text("is not responding")
         tab.errors.clear()  # the browser tells of each try
 
 

@@ -6,10 +6,10 @@ import { Command, Copy, Failure, OnlyHere, State, useCluster } from "./parts.js"
 const LIVES = [["1 hour", 3600], ["1 day", 86400], ["1 week", 604800]];
 // Which form suits which device, as `stratoswarm cluster create-join-token --output` names them.
 const FORMS = [
-  ["docker", "Docker"], ["systemd", "Linux with systemd, no Docker"], ["cloud-init", "a fresh Raspberry Pi OS or cloud image (cloud-init)"],
+  ["docker", "Docker"], ["systemd", "Linux with systemd, no Docker"], ["cloud-init", "cloud-init, for a new Raspberry Pi OS or cloud image"],
 ];
 // These need a coordinator that hands out agents.
-const LINES = [["curl", "any Linux with curl: one line installs the agent"], ["wget", "any Linux with wget, such as Alpine"]];
+const LINES = [["curl", "Linux with curl (installs the agent)"], ["wget", "Linux with wget, such as Alpine"]];
 
 // The last token is shown again for so long, unless a device has joined: a visit need not make one more.
 const FRESH_MS = 10 * 60 * 1000;
@@ -44,28 +44,28 @@ export function Add() {
   const command = ["stratoswarm cluster create-join-token --output", form, "--expires", `${life / 3600}h`, "--uses", uses,
     wish.allow.length ? `--allow ${wish.allow}` : ""].join(" ").trim();
   return html`<h1>Add a device</h1>
-    ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device asks to join" : `${waiting} devices ask to join`}</a></p>`}
+    ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device is waiting for approval" : `${waiting} devices are waiting for approval`}</a></p>`}
     <div class="columns"><div>
-      ${!invites() ? html`<h2>Create join command</h2><p>A join token is made on the cluster's machine, where nobody else sees its key. Run this there:</p>
+      ${!invites() ? html`<h2>Create a join command</h2><p>Join tokens are created on the command line, so that their keys stay private. Run this on the coordinator's machine:</p>
         <${Command} text=${command} /><${OnlyHere} addresses=${endpoints} />`
     : made?.wish === wished ? html`<${Invitation} key=${made.jti} made=${made} form=${form} endpoints=${endpoints} />`
-    : html`<h2>Paste this on the device</h2>${failure ? html`<${Failure} why=${failure} />` : html`<p class="quiet">Please wait ...</p>`}`}</div>
+    : html`<h2>Paste this on the device</h2>${failure ? html`<${Failure} why=${failure} />` : html`<p class="quiet">Loading ...</p>`}`}</div>
     <div><h2>Options</h2><form class="panel steps" onSubmit=${(event) => event.preventDefault()}>
       <fieldset><legend>Install method</legend>
         ${forms.map(([name, title]) => html`<label><input type="radio" name="form" checked=${form === name}
           onChange=${() => setForm(name)} /> ${title}</label>`)}</fieldset>
-      ${downloads?.length === 0 && html`<p class="quiet">For a command that also installs the agent, put the agents of a release into${" "}
+      ${downloads?.length === 0 && html`<p class="quiet">To get a command that also installs the agent, copy a release's agent programs into${" "}
         the coordinator's STRATOSWARM_AGENTS_DIR.</p>`}
-      <label>How many devices <input type="number" min="1" max="1000000" required value=${uses}
+      <label>Number of devices <input type="number" min="1" max="1000000" required value=${uses}
         onInput=${(event) => setUses(Number(event.target.value))} /></label>
       <label>Valid for <select value=${life} onChange=${(event) => setLife(Number(event.target.value))}>
         ${LIVES.map(([title, seconds]) => html`<option value=${seconds}>${title}</option>`)}</select></label>
       <label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
-        They may run containers</label>
+        Allow containers on these devices</label>
       <label><input type="checkbox" checked=${shell} onChange=${(event) => setShell(event.target.checked)} />
-        They allow a shell inside their apps</label>
+        Allow shells in apps on these devices</label>
     </form></div></div>
-    <p class="quiet">No way to paste there? <a href="#/waiting">Let devices ask to join</a>, and compare a code.</p>`;
+    <p class="quiet">Cannot paste a command on the device? <a href="#/waiting">Approve it with a pairing code</a> instead.</p>`;
 }
 
 function Invitation({ made, form, endpoints }) {
@@ -77,10 +77,10 @@ function Invitation({ made, form, endpoints }) {
   return html`<section><h2>Paste this on the device</h2>
       <${OnlyHere} addresses=${endpoints} />
       <${Text} text=${made.forms[form] ?? made.forms.docker} />
-      <details><summary>Where swarmlet is installed already</summary><${Command} text="swarmlet join --token ${made.token}" /></details>
-      <details><summary>As a QR code</summary><p class="quiet">Anybody who sees it can use it</p>
+      <details><summary>If swarmlet is already installed</summary><${Command} text="swarmlet join --token ${made.token}" /></details>
+      <details><summary>As a QR code</summary><p class="quiet">Anyone who sees this code can use it to join a device</p>
         <img class="code" src=${made.qr} alt="As a QR code" /></details>
-      <p class="quiet">To revoke it: <${Command} text="stratoswarm cluster token revoke ${made.jti.slice(0, 12)}" /></p>
+      <p class="quiet">To revoke this token: <${Command} text="stratoswarm cluster token revoke ${made.jti.slice(0, 12)}" /></p>
     </section>
     <section aria-live="polite"><h2>${came.length ? "Joined" : "Waiting for the device ..."}</h2>
       <ul class="plain">${came.map((one) => html`<li key=${one.node_uid}><${State} of=${one.state} />

@@ -21,7 +21,7 @@ export function Backups() {
   return html`${transfers}
     ${asked && html`<${Restore} key=${asked.path} backup=${asked} close=${() => setAsked(null)} begun=${askTransfers}
       present=${(volumes?.items || []).filter((one) => (one.app || one.workload) === asked.app)} />`}
-    ${place ? html`<p><label>In the folder <select value=${chosen} onChange=${(event) => setTitle(event.target.value)}>
+    ${place ? html`<p><label>Folder <select value=${chosen} onChange=${(event) => setTitle(event.target.value)}>
       ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label></p>
       <${Folder} key=${chosen} place=${place} choose=${setAsked} />` : html`<${NoFolder} />`}
     <${Upload} choose=${setAsked} />`;
@@ -33,9 +33,9 @@ function Folder({ place, choose }) {
   const [shown, more] = useSome(found?.items || [], SHOWN);
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />
-    ${shown.length === 0 ? html`<p class="quiet">This folder has no backup yet</p>` : html`<${Table} name="Backups" columns=${["App", "Made", "Size", "Action"]}>
+    ${shown.length === 0 ? html`<p class="quiet">This folder has no backups yet</p>` : html`<${Table} name="Backups" columns=${["App", "Created", "Size", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.app}</th>
-        ${cell("Made", html`${timeOf(one)}, <${Moment} ms=${one.made_ms} />`)}${cell("Size", size(one.size))}
+        ${cell("Created", html`${timeOf(one)}, <${Moment} ms=${one.made_ms} />`)}${cell("Size", size(one.size))}
         <td class="actions"><button type="button" aria-label="Restore ${one.app} of ${timeOf(one)} ..."
           onClick=${() => choose({ ...one, place, path: `/v1/backups/${part(one.name)}/restore` })}>Restore ...</button></td>
       </tr>`)}<//>${more}`}`;
@@ -74,8 +74,8 @@ function Upload({ choose }) {
       setState({ failure });
     }
   };
-  return html`<h2>From a file</h2>
-    <p><label>A backup on your machine <input type="file" accept=".tar" onChange=${send} /></label></p>
+  return html`<h2>Restore from a file</h2>
+    <p><label>Backup file <input type="file" accept=".tar" onChange=${send} /></label></p>
     ${state.size > 0 && html`<p><progress aria-label="Upload" value=${state.held} max=${state.size} /> ${size(state.held)} of ${size(state.size)}${" "}
       <button type="button" onClick=${() => { current.current = null; setState({}); }}>Cancel the upload</button></p>`}
     <${Failure} why=${state.failure} />`;
@@ -116,16 +116,16 @@ function Restore({ backup, present, begun, close }) {
     begun();
   };
   return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${(event) => { event.preventDefault(); send(false); }}>
-    <p>${name} starts with the data ${only.length === 0 && "and the version "}of ${timeOf(backup)}.</p>
-    <label>On the node <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
-      ${away.length === 0 && html`<option value="">${homes.length > 0 ? "where its data is" : "that fits best"}</option>`}
+    <p>${name} will get the data ${only.length === 0 && "and the version "}that it had on ${timeOf(backup)}.</p>
+    <label>Restore on node <select value=${to} onChange=${(event) => setChosen(event.target.value)}>
+      ${away.length === 0 && html`<option value="">${homes.length > 0 ? "the node that has its data" : "choose automatically"}</option>`}
       ${names.map((one) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
-    <label>As a copy named <input value=${copy} placeholder="no copy" onInput=${(event) => setCopy(event.target.value)} /></label>
+    <label>Restore as a copy named <input value=${copy} placeholder="no copy" onInput=${(event) => setCopy(event.target.value)} /></label>
     <label>Only these volumes <input value=${volumes} placeholder="all" onInput=${(event) => setVolumes(event.target.value)} /></label>
-    <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which does not answer. `}
-      ${replaced.length > 0 && html`<strong>Its current data ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} is deleted permanently.</strong>${" "}`}
-      ${staying.length > 0 && `Its data on ${few(staying, 3)} stays there unused, until you remove it under Volumes.`}</p>
+    <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which is offline. `}
+      ${replaced.length > 0 && html`<strong>Its current data ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} will be deleted permanently.</strong>${" "}`}
+      ${staying.length > 0 && `Its data on ${few(staying, 3)} is kept but not used. You can remove it under Storage.`}</p>
     <div class="tools"><button class=${own.length > 0 ? "danger" : "primary"}>Restore ${name}</button>
-      <button type="button" onClick=${() => send(true)}>Check only</button><button type="button" onClick=${close}>Cancel</button></div>
+      <button type="button" onClick=${() => send(true)}>Check without restoring</button><button type="button" onClick=${close}>Cancel</button></div>
     <${Failure} why=${failure} /></form>`;
 }

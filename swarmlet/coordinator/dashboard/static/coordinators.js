@@ -21,11 +21,11 @@ function Coordinators() {
       ${list.map((one) => html`<tr key=${one.name + one.part}><th scope="row">${one.name}</th>
         ${cell("Status", html`<${State} of=${one.answers ? one.part : "silent"} />`)}${cell("Changes behind", one.behind ?? "–")}
         ${cell("Address", one.api || one.endpoints[0] || "–")}${cell("Since", ago(one.added_ms, at))}</tr>`)}<//>
-    ${may("admin") && html`<p>To add one, run this on the coordinator; it prints a command for the other machine:${" "}
+    ${may("admin") && html`<p>To add a coordinator, run this on an existing one. It prints a command for the new machine:${" "}
       <${Command} text="stratoswarm cluster members add" /></p>`}`;
 }
 
 function bears(most, count) {
-  if (most) return most === 1 ? "One of them may fail, and the cluster stays available." : `${most} of them may fail together, and the cluster stays available.`;
-  return count === 2 ? "Both coordinators have all data. With a third one, one of them may fail." : "If the leader fails, nothing new is placed until it is back; workloads keep running.";
+  if (most) return most === 1 ? "The cluster stays available if one coordinator fails." : `The cluster stays available if up to ${most} coordinators fail.`;
+  return count === 2 ? "Both coordinators have all data. Add a third, and the cluster stays available when one fails." : "If the coordinator fails, workloads keep running, but you cannot deploy until it is back.";
 }

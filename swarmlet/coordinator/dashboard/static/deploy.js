@@ -10,14 +10,14 @@ const EXAMPLE = "services:\n  web:\n    image: nginx:1.27\n    ports: [\"8081:80
 const LARGEST = 1000000;
 const COPY_MS = 500;
 const TEMPLATES = [
-  ["A web server", "nginx at a published port", `name: site
+  ["A web server", "nginx on a published port", `name: site
 services:
   web:
     image: nginx:1.27
     ports: ["8081:80"]
     restart: unless-stopped
 `],
-  ["A database with its page", "PostgreSQL with a volume, and Adminer", `name: data
+  ["A database with a web UI", "PostgreSQL with a volume, and Adminer", `name: data
 services:
   db:
     image: postgres:17
@@ -32,13 +32,13 @@ services:
 volumes:
   data:
 `],
-  ["A job for every night", "A command on a schedule", `workloads:
+  ["A nightly job", "A command on a schedule", `workloads:
   nightly:
     command: [sh, -c, "date; df -h"]
     schedule: "0 3 * * *"
     timezone: ${Intl.DateTimeFormat().resolvedOptions().timeZone}
 `],
-  ["One on every node", "A command that each node keeps running", `workloads:
+  ["A service on every node", "A command that each node keeps running", `workloads:
   uptime:
     command: [sh, -c, "while :; do cat /proc/loadavg; sleep 60; done"]
     mode: daemon
@@ -91,7 +91,7 @@ async function fetchImages(request, secrets, warnings, tell) {
   if (!request.workloads.some((one) => one.together || (one.pull && one.pull !== "never"))) return undefined;
   let found;
   for await (const line of askLines("/v1/deployments/images", await asTrial(request, secrets))) {
-    line.arriving?.forEach(({ node, image }) => tell(`${node} fetches ${image} ...`));
+    line.arriving?.forEach(({ node, image }) => tell(`${node} is pulling ${image} ...`));
     warnings.push(...(line.warnings || []));
     found ||= line.found;
   }
@@ -132,7 +132,7 @@ async function deploy(checked, tell, mayKeep) {
     const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
     for (const { workload_id: id } of mayKeep ? own : []) {
       await ask("PUT", `/v1/workloads/${id}/file`, { ...checked.given, text: checked.compose || checked.given.text })
-        .catch((why) => warnings.push(`The text is not kept for Edit: ${why.what}`));
+        .catch((why) => warnings.push(`The file could not be saved for later editing: ${why.what}`));
     }
     return answer;
   });
@@ -165,7 +165,7 @@ export function Deploy({ query }) {
     work("Loading ...", async () => {
       const { text, variables, project, kept_by: by } = await ask("GET", `/v1/workloads/${encodeURIComponent(query.edit)}/file`);
       setGiven(draft = { text, variables, project, of: query.edit });
-      return { checked: await check(draft, false), note: by && `This is what ${by} pasted last.` };
+      return { checked: await check(draft, false), note: by && `This is the file that ${by} last deployed.` };
     });
   }, [query.edit]);
   const read = (files) => [...files].forEach(async (file) => {
@@ -184,21 +184,21 @@ export function Deploy({ query }) {
     <form class="panel steps whole-width" ref=${form} onSubmit=${(event) => { event.preventDefault(); checkIt(false); }}
       onDragOver=${(event) => event.dataTransfer.types.includes("Files") && event.preventDefault()} onDrop=${drop}>
       <label>A Compose file, manifests, a deploy file or docker run <textarea ...${field("text")} required rows="20" wrap="off" placeholder=${EXAMPLE} /></label>
-      <label>Name of the app <input ...${field("project")} placeholder="unless the file has one" /></label>
-      <details open=${Boolean(given.variables) || undefined}><summary>Variables</summary><label>As in .env <textarea ...${field("variables")} rows="4" placeholder="NAME=VALUE" /></label></details>
+      <label>App name <input ...${field("project")} placeholder="optional if the file sets a name" /></label>
+      <details open=${Boolean(given.variables) || undefined}><summary>Variables</summary><label>Variables in .env format <textarea ...${field("variables")} rows="4" placeholder="NAME=VALUE" /></label></details>
       <button class=${checked?.plan || done ? "" : "primary"}>Check</button></form>
     <div class="results" aria-live="polite">
       ${seen.busy && html`<p>${seen.busy}</p>`}
       ${seen.note && html`<p class="quiet">${seen.note}</p>`}
       ${Object.keys(seen).length === 0 && html`<p class="quiet">Check shows what would change, and where. Nothing runs before you deploy.</p>
-        ${!given.text && html`<h2>Or start with</h2><ul class="cards first-steps">${TEMPLATES.map(([title, about, text]) => html`<li>
+        ${!given.text && html`<h2>Or start from a template</h2><ul class="cards first-steps">${TEMPLATES.map(([title, about, text]) => html`<li>
           <button type="button" class="card" onClick=${() => edit({ text })}><strong>${title}</strong><span class="quiet">${about}</span></button></li>`)}</ul>`}`}
       <${Failure} why=${seen.failure || checked?.failure} />
       ${checked?.faults.length > 0 && html`<${Faults} list=${checked.faults} form=${form} />`}
       ${asksForHost && (isAdmin ? html`<p><label><input type="checkbox" checked=${Boolean(given.privileged)}
         onChange=${(event) => { choose({ privileged: event.target.checked }); }} />
-        Give it the access that it asks for. This amounts to root on its node.</label></p>`
-    : html`<p>It asks for access to its node, which only an administrator can give.</p>`)}
+        Grant the privileges that this app requests. They are equivalent to root on its node.</label></p>`
+    : html`<p>This app requests privileges on its node, which only an administrator can grant.</p>`)}
       ${checked?.shared_later?.length > 0 && html`<${SharedLater} paths=${checked.shared_later} given=${given} choose=${choose} />`}
       ${checked?.plan && html`<${Plan} of=${checked.plan} />`}
       ${checked && html`<${Warnings} list=${[...checked.warnings, ...(checked.plan?.warnings || [])]} />`}
@@ -215,7 +215,7 @@ function SharedLater({ paths, given: { useShared, noCopy = [] }, choose }) {
   const toggled = (path) => (noCopy.includes(path) ? noCopy.filter((one) => one !== path) : [...noCopy, path]);
   return html`<p><label><input type="checkbox" checked=${Boolean(useShared)}
       onChange=${(event) => choose({ useShared: event.target.checked, noCopy: undefined })} />
-      Stop the app, copy its data into ${paths.join(", ")} and use that from now on (--use-shared)</label></p>
+      Stop the app, copy its data into ${paths.join(", ")} and use the host folder from now on (--use-shared)</label></p>
     ${useShared && paths.map((path) => html`<p><label><input type="checkbox" checked=${noCopy.includes(path)}
       onChange=${() => choose({ noCopy: toggled(path) })} /> Use ${path} as it is, without the data of the volume (--no-copy)</label></p>`)}`;
 }

@@ -38,7 +38,7 @@ export function Devices({ nodes: rows, work, problems, query }) {
         <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option value=${name}>${name}</option>`)}
         ${labels.map((name) => html`<option value="label:${name}">${name}</option>`)}</select></label>
       <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
-        As a table</button></div>
+        Table view</button></div>
     ${shown.length === 0 && html`<p class="quiet">No node matches your search</p>`}
     ${tick && shown.length > 0 && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === shown.length}
       onChange=${(event) => tick(shown, event.target.checked)} /> All ${shown.length}</label>

@@ -13,7 +13,7 @@ export function useEach(rows, noun, pathOf) {
   const each = async (method, route, body) => {
     if (isBusy.current) return false;
     isBusy.current = true;
-    setSeen({ said: "Please wait ..." });
+    setSeen({ said: "Working ..." });
     const left = [...rows];
     const refused = [];
     await Promise.all(Array.from({ length: AT_ONCE }, async () => {

@@ -8,9 +8,9 @@ const PAGE = 100;
 const RECENT = 8;
 // What an event says of its subject, where its word does not do, and how it looks.
 const WORDS = {
-  joined: ["joined", "calm"], ready: ["is ready", "good"], suspect: ["does not answer", "warn"], down: ["is down", "bad"],
-  deployed: ["is deployed", "busy"], updated: ["is up to date", "good"], "update-failed": ["could not be updated", "bad"],
-  restarted: ["restarts", "warn"], failed: ["has failed", "bad"], stopped: ["was stopped", "calm"],
+  joined: ["joined", "calm"], ready: ["is ready", "good"], suspect: ["is not responding", "warn"], down: ["is down", "bad"],
+  deployed: ["was deployed", "busy"], updated: ["is up to date", "good"], "update-failed": ["could not be updated", "bad"],
+  restarted: ["restarted", "warn"], failed: ["failed", "bad"], stopped: ["was stopped", "calm"],
 };
 // Devices tell each other of a new one, as the coordinator has done.
 const isNews = (one) => one.source !== "gossip" || one.what !== "joined";
@@ -50,7 +50,7 @@ function Happened({ query }) {
 function Changes() {
   const [isWhole, setWhole] = useState(false);
   return html`<p><label><input type="checkbox" checked=${isWhole} onChange=${() => setWhole(!isWhole)} />
-      Also what the cluster did by itself</label></p>
+      Include automatic changes</label></p>
     <${AuditLog} key=${isWhole} query=${isWhole ? "verify=false" : "people=true"} />`;
 }
 

@@ -27,7 +27,7 @@ export function Fleet({ query }) {
     <h1 aria-live="polite">${title}</h1>
     <${Failure} why=${problems.failure} />
     ${asking.length > 0 && html`<p class="panel notice"><a href="#/waiting">
-      ${counted(asking.length, "device asks", "devices ask")} to join</a></p>`}
+      ${counted(asking.length, "device is", "devices are")} waiting for approval</a></p>`}
     <${Problems} list=${known} />
     ${work.length === 0 && html`<${FirstSteps} hasDevices=${nodes.rows.size > 0} />`}
     <div class="columns">
@@ -40,11 +40,11 @@ function FirstSteps({ hasDevices }) {
   const may = useMay();
   const step = (href, title, text, isNext) => html`<li><a class="card ${isNext ? "next-step" : ""}" href=${href}>
     <strong>${title}</strong><span class="quiet">${text}</span></a></li>`;
-  if (!may("operator")) return html`<p class="quiet">Nothing runs yet</p>`;
+  if (!may("operator")) return html`<p class="quiet">No apps yet</p>`;
   return html`<ul class="cards first-steps">
-    ${may("admin") && step("#/add", "Add a device", "A server, a laptop or a Raspberry Pi joins with one line", !hasDevices)}
+    ${may("admin") && step("#/add", "Add a device", "A server, a laptop or a Raspberry Pi joins with one command", !hasDevices)}
     ${step("#/run", "Run an app", "A container image, a Compose file or a command", hasDevices)}
-    ${may("admin") && step("#/people", "Add a user", "A colleague, a phone or a screen on the wall")}</ul>`;
+    ${may("admin") && step("#/people", "Add a user", "A colleague, a phone or a wall display")}</ul>`;
 }
 
 /** Workloads by application; one without any stands for itself. */

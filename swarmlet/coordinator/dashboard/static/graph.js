@@ -41,6 +41,6 @@ export function Graph({ title, from, step, values, format, least }) {
   const known = values.filter((value) => value !== null);
   const last = [...values].reverse().find((value) => value !== null);
   return html`<figure><figcaption><strong>${title}</strong> ${format(last)}${" "}
-      <span class="quiet">from ${format(Math.min(...known))} to ${format(Math.max(...known))}</span></figcaption>
+      <span class="quiet">min ${format(Math.min(...known))}, max ${format(Math.max(...known))}</span></figcaption>
     <div ref=${place} aria-hidden="true"></div></figure>`;
 }

@@ -99,7 +99,7 @@ export function FailedOutput({ id, version }) {
   }, []);
   return html`<h2>Logs of version ${version}</h2>
     <div class="logs" tabindex="0" role="region" aria-label="Logs of version ${version}">
-      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Please wait ..." : "Nothing")}</p>`}</div>`;
+      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>`;
 }
 
 /** A line never changes: a thousand others may come, and it is not drawn again. */

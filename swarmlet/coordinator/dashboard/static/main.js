@@ -26,7 +26,7 @@ const MENU = [
 const ON_PHONE = 3;
 const BANNERS = {
   lost: "No connection to the coordinator; trying again ...",
-  gone: "The dashboard's server does not answer. If  stratoswarm ui  has exited, run it again.",
+  gone: "The dashboard's server is not responding. If  stratoswarm ui  has exited, run it again.",
   refused: "Live updates do not reach the dashboard. A proxy must forward WebSockets, or stream responses without buffering.",
 };
 // The role that a page is of no use without; any other is for everybody.
@@ -95,7 +95,7 @@ function SignedOut() {
   return html`<h1>StratoSwarm</h1>${isOutside
     ? html`<p>You are not signed in. An administrator can create a sign-in link for this browser:${" "}
       <${Command} text="stratoswarm ui --link --role viewer" /></p>`
-    : html`<p>Your session has expired. Press Enter where <code>stratoswarm ui</code> runs and open the new address.</p>`}`;
+    : html`<p>Your session has expired. Press Enter in the terminal where <code>stratoswarm ui</code> runs, and open the new link.</p>`}`;
 }
 
 function Menu({ entry, me }) {
@@ -144,7 +144,7 @@ function App() {
       ${link === "signed-out" ? html`<${SignedOut} />`
     : refusal ? html`<h1>StratoSwarm</h1><${Failure} why=${refusal} />`
     : Page ? html`<${Guarded} key=${address} me=${me} needs=${NEEDS[first]} page=${Page} path=${path} query=${query} />`
-    : html`<h1>There is no such page</h1>`}
+    : html`<h1>Page not found</h1>`}
     </main><//>`;
 }
 

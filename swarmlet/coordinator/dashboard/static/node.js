@@ -40,7 +40,7 @@ export function Node({ path: [ref] }) {
     <${Measured} key=${node.node_uid} uid=${node.node_uid} />
     <h2>Workloads</h2>
     ${work.length ? html`<ul class="rows">${work.map((one) => html`<li key=${one.workload_id}><${App} of=${one} isWhole /></li>`)}</ul>`
-    : html`<p class="quiet">Nothing</p>`}
+    : html`<p class="quiet">No workloads run on this node</p>`}
     ${may("viewer", true) && html`<${History} key=${node.node_uid} id=${node.node_uid} />`}
     <h2>Details</h2>
     <${Facts} of=${[
@@ -50,8 +50,8 @@ export function Node({ path: [ref] }) {
     ["Container engine", node.profile.container_engine], ["Address", node.seen], ["Version", versionOf(node)],
     ["Labels", Object.entries(node.labels).map((pair) => pair.join("=")).join(", ")],
     ["Resource limits", Object.entries(node.limits).map((pair) => pair.join(" ")).join(", ")],
-    ["Allowed", node.capabilities.join(", ")],
-    ["What the kernel enforces", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
+    ["Permissions", node.capabilities.join(", ")],
+    ["Limits enforced by the kernel", Object.entries(node.profile.enforcement).map(([name, how]) => `${name}: ${how}`).join(", ")],
   ]} />
     ${may("operator", true) && html`<h2>Set or remove labels</h2><${Selection} nodes=${[node]} />`}
     ${may("viewer", true) && html`<p class="quiet">Agent logs: <${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
@@ -72,7 +72,7 @@ function Actions({ node, isAdmin }) {
       ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Remove ...</button>`}
     </div>
     ${asking && html`<${Sure} yes="Remove ${node.name}"
-      text="The cluster refuses the certificate of ${node.name} from then on, and places its workloads on other nodes. To come back it needs a new token."
+      text="${node.name} will be disconnected, and its workloads will move to other nodes. To join again, the device needs a new token."
       act=${remove} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }
@@ -89,5 +89,5 @@ function Measured({ uid }) {
     ${history && html`<div class="graphs">${known.map(([name, title, format, least]) => html`<${Graph} key=${name} title=${title}
         from=${history.from_ms + first * history.step_ms} step=${history.step_ms} values=${history[name].slice(first)}
         format=${format} least=${least} />`)}</div>
-      ${known.length === 0 && html`<p>Nothing yet: it takes ${duration(history.step_ms / 1000)} for one value.</p>`}`}`;
+      ${known.length === 0 && html`<p>No data yet. A value is recorded every ${duration(history.step_ms / 1000)}.</p>`}`}`;
 }

@@ -18,8 +18,13 @@ const LOOKS = {
   ailing: ["warn", "!"], updating: ["busy", "↻"], idle: ["calm", "○"],
 };
 
+const STATE_NAMES = {
+  suspect: "not responding", ailing: "degraded", leads: "leader", votes: "voter", follows: "follower", "only-votes": "voter only", waits: "waiting",
+  silent: "not responding",
+};
+
 /** Returns what the page calls a state. */
-export const stateName = (state) => (state === "suspect" ? "not answering" : state);
+export const stateName = (state) => STATE_NAMES[state] || state;
 
 /** Returns the tone and symbol of a state. */
 export const look = (state) => LOOKS[state] || ["calm", "○"]; // of a newer coordinator
@@ -43,7 +48,7 @@ export function Copy({ text, of = text, kind }) {
     const id = done !== "Copy" && setTimeout(() => setDone("Copy"), 2000);
     return () => clearTimeout(id);
   }, [done]);
-  const copy = () => navigator.clipboard.writeText(text).then(() => setDone("Copied"), () => setDone("Not allowed: select the text"));
+  const copy = () => navigator.clipboard.writeText(text).then(() => setDone("Copied"), () => setDone("Copying failed; select the text"));
   return html`<button type="button" class=${kind} onClick=${copy} aria-label="${done}: ${of}">${done}</button>`;
 }
 
@@ -58,7 +63,7 @@ const HERE = /^(127\.[\d.]+|\[::1\]|(.+\.)?localhost\.?)(:\d+)?$/i;
 
 /** Says so where what is meant for other machines leads to an address that none of them reaches. */
 export const OnlyHere = ({ addresses }) => (addresses.length > 0 && addresses.every((one) => HERE.test(one))
-  ? html`<p class="warn">This leads to ${addresses[0]}, which only the coordinator's own machine reaches</p>` : null);
+  ? html`<p class="warn">This uses the address ${addresses[0]}, which works only on the coordinator's machine</p>` : null);
 
 /** What to do next, in the coordinator's words; two spaces or a colon stand before the commands in it. */
 export function Advice({ text }) {
@@ -114,7 +119,7 @@ export function grantOf({ name, exec, scope }, role) {
 /** Says why somebody does not get inside replicas. */
 export function NoExec() {
   const me = useContext(Me);
-  return html`<p class="panel">This needs the exec permission, which no role includes. An administrator gives it to you:${" "}
+  return html`<p class="panel">This needs the exec permission, which no role includes. An administrator can grant it with:${" "}
     <${Command} text=${grantOf({ ...me, exec: true }, me.role === "admin" ? "admin" : "operator")} /></p>`;
 }
 
@@ -248,12 +253,12 @@ export const cell = (column, value, kind = "") => html`<td class=${kind} data-na
 export function useSome(list, step) {
   const [most, setMost] = useState(step);
   const left = list.length - most;
-  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>and ${left} more</button></p>`];
+  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>Show ${left} more</button></p>`];
 }
 
 /** Says that something is not there yet, but only when that takes a moment, or why it does not come. */
 export function Loading() {
-  return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">Please wait ...</p>`
+  return ["starting", "open"].includes(useLink()) ? html`<p class="loading" role="status">Loading ...</p>`
     : html`<h1>No connection</h1><p>This page loads automatically when the connection is back.</p>`;
 }
 

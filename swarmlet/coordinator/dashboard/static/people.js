@@ -5,13 +5,13 @@ import { invites } from "./wire.js";
 import { newInvitation, newToken } from "./credentials.js";
 
 const ROLES = {
-  viewer: "viewer: sees everything but secrets",
-  operator: "operator: also runs, changes and stops work",
-  admin: "admin: does everything",
-  scraper: "scraper: reads the metrics alone",
+  viewer: "viewer: can see everything except secrets",
+  operator: "operator: can also deploy, change and stop apps",
+  admin: "admin: can do everything",
+  scraper: "scraper: can only read metrics",
 };
 
-// For how many days a token is good, unless one says otherwise.
+// Valid for (days) a token is good, unless one says otherwise.
 const DAYS = { person: 365, robot: 90, phone: 90 };
 
 export function People() {
@@ -24,7 +24,7 @@ export function People() {
   return html`<h1>Users</h1>
     <${Failure} why=${failure} />
     <${Switch} endpoints=${cluster.api} />
-    ${list.length === 0 && html`<p class="quiet">Nobody uses the cluster from another machine yet</p>`}
+    ${list.length === 0 && html`<p class="quiet">No users yet</p>`}
     <ul class="plain">${list.map((who) => html`<${Person} key=${who.name} of=${who} isLast=${admins.length === 1 && who.role === "admin"} again=${again} />`)}</ul>
     ${cluster.api.length > 0 && html`<${LetIn} again=${again} />`}`;
 }
@@ -36,12 +36,12 @@ function Switch({ endpoints }) {
   const [change, failure] = useChange();
   const isOn = endpoints.length > 0;
   const turn = async (on) => setNote((await change("POST", "/v1/cluster/api", { on }))?.note || "");
-  return html`<div class="panel switch"><div><strong id="switch">Other machines may use this cluster</strong>
-        <p class="quiet">${isOn ? `At ${endpoints.join(", ")}. Everybody needs an invitation or a token.` : "Only the coordinator's machine does. Nodes stay connected either way."}</p>
+  return html`<div class="panel switch"><div><strong id="switch">Remote access</strong>
+        <p class="quiet">${isOn ? `Users can connect at ${endpoints.join(", ")} with an invitation or a token.` : "Only the coordinator's machine can manage the cluster. Nodes are not affected."}</p>
         ${note && html`<p class="warn" role="status">Note: ${note}</p>`}</div>
       <button type="button" role="switch" aria-checked=${isOn} aria-labelledby="switch" onClick=${() => (isOn ? setAsking(true) : turn(true))}></button></div>
     ${isAsking && html`<${Sure} yes="Turn off remote access" act=${() => turn(false)} close=${() => setAsking(false)}
-      text="Everybody on another machine is cut off at once, you too if you are on one. On the coordinator's machine it can be turned on again." />`}
+      text="All remote users are disconnected immediately, including you if you are on another machine. You can turn remote access on again from the coordinator's machine." />`}
     <${Failure} why=${failure} />`;
 }
 
@@ -53,30 +53,30 @@ function useCredential(change) {
     const life = { lasts_s: days * 86400 };
     if (kind === "robot") {
       const { token, digest } = await newToken();
-      if (await change("POST", path, { digest, ...life })) setMade({ title: `The token of ${name}, valid for ${counted(days, "day")}. Nobody can show it again:`, text: token });
+      if (await change("POST", path, { digest, ...life })) setMade({ title: `The token of ${name}, valid for ${counted(days, "day")}. Copy it now, because it is not shown again:`, text: token });
       return;
     }
     const { text, link, digest } = await newInvitation();
     const answer = await change("POST", path, { digest, proof: "invitation", ...life });
     if (!answer) return;
     const addresses = answer.endpoints;
-    if (kind === "person") return setMade({ title: `${name} runs this on the other machine, once, within an hour:`, addresses, text: `stratoswarm login ${await text(answer)}` });
+    if (kind === "person") return setMade({ title: `Send this command to ${name}. It works once, within an hour:`, addresses, text: `stratoswarm login ${await text(answer)}` });
     const { qr } = invites() && await change("POST", "/qr", { text: link(answer) }) || {};
-    const hint = answer.pin && "The browser warns of the cluster's own certificate: choose Advanced, then Proceed.";
-    setMade({ title: `Open this there, once, within an hour; that browser is ${name} then:`, addresses, text: link(answer), qr, hint });
+    const hint = answer.pin && "The browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed.";
+    setMade({ title: `Open this link on the other device to sign in as ${name}. It works once, within an hour:`, addresses, text: link(answer), qr, hint });
   };
   return [give, made && html`<div class="panel steps" role="status"><p>${made.title}</p>
     ${made.qr && html`<img class="code" src=${made.qr} alt="The address as a QR code" />`}<${Command} text=${made.text} />
     ${made.hint && html`<p class="quiet">${made.hint}</p>`}<${OnlyHere} addresses=${made.addresses || []} /></div>`];
 }
 
-const Scope = ({ value, set, role }) => ["viewer", "operator"].includes(role) && html`<label>Only on nodes with <input value=${value}
+const Scope = ({ value, set, role }) => ["viewer", "operator"].includes(role) && html`<label>Limit to nodes with label <input value=${value}
   placeholder="all, or city=berlin" autocapitalize="none" spellcheck=${false} onInput=${(event) => set(event.target.value.trim())} /></label>`;
 const scopeFor = (role, scope) => (["viewer", "operator"].includes(role) && scope !== "all" ? scope : "");
 const Role = ({ value, set }) => html`<label>Role <select value=${value} onChange=${(event) => set(event.target.value)}>
   ${Object.entries(ROLES).map(([name, title]) => html`<option value=${name}>${title}</option>`)}</select></label>`;
 const Enters = ({ value, set }) => html`<label><input type="checkbox" checked=${value} onChange=${(event) => set(event.target.checked)} />
-  May go inside replicas (exec, cp, port-forward)</label>`;
+  Allow exec, cp and port-forward</label>`;
 
 function Person({ of: who, isLast, again }) {
   const [wish, setWish] = useState({});
@@ -143,7 +143,7 @@ function LetIn({ again }) {
         ${choice("phone", "My phone or a screen, which opens this dashboard")}${choice("robot", "A program, which gets a token")}</fieldset>
       <label>Name <input name="name" required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" /></label>
       <${Role} value=${role} set=${setRole} /><${Scope} value=${scope} role=${role} set=${setScope} />
-      <label>For how many days <input name="days" type="number" min="1" max="3650" required key=${kind} defaultValue=${DAYS[kind]} /></label>
+      <label>Valid for (days) <input name="days" type="number" min="1" max="3650" required key=${kind} defaultValue=${DAYS[kind]} /></label>
       <${Enters} value=${exec} set=${setExec} />
       <button class="primary">${{ robot: "Create a token", person: "Invite", phone: "Create sign-in link" }[kind]}</button></form>
     <div><${Failure} why=${failure} />${made}</div></div>`;

@@ -49,12 +49,12 @@ function Problem({ of: one, at, isOwn }) {
     <div class="tools rest">
       ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "Logs"}</a>`}
       ${may("admin") && one.recoverable?.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
-      ${nodes.length > 1 && html`<a class="button" href="#/?find=problem:${one.problem_id}">Show them</a>`}
+      ${nodes.length > 1 && html`<a class="button" href="#/?find=problem:${one.problem_id}">Show nodes</a>`}
       ${may("operator", true) && html`<button type="button" onClick=${toggle}
         aria-label="${who ? "Show again" : "Dismiss"}: ${one.summary}">${who ? "Show again" : "Dismiss"}</button>`}</div></li>`;
 }
 
-const Affected = ({ list }) => html`<p>It affects ${list.slice(0, NAMED).map((one, at) => html`${at > 0 && ", "}
+const Affected = ({ list }) => html`<p>Affected: ${list.slice(0, NAMED).map((one, at) => html`${at > 0 && ", "}
     <a href="#/workloads/${one.workload_id}">${one.name}</a>${" "}
     <span class=${one.running ? "quiet" : "bad"}>${one.running}/${one.wanted}</span>`)}
   ${list.length > NAMED && ` and ${list.length - NAMED} more`}</p>`;

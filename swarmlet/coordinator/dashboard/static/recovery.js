@@ -3,7 +3,7 @@ import { html, useEffect, useState } from "./vendor/preact.js";
 import { cell, Failure, Loading, Moment, Table, useChange } from "./parts.js";
 import { Transfer, useTakers, useTransfers } from "./transfers.js";
 
-const STATES = { planned: "will be restored", skipped: "stays as it is", recovered: "restored", failed: "failed" };
+const STATES = { planned: "will be restored", skipped: "skipped", recovered: "restored", failed: "failed" };
 
 export function Recovery({ path: [node = ""] }) {
   const [to, setTo] = useState("");
@@ -21,13 +21,13 @@ export function Recovery({ path: [node = ""] }) {
   const planned = job?.ended && !job.code ? job.recovery.filter((one) => one.state === "planned") : [];
   return html`<h1>Recover ${node}</h1>
     <p><label>Restore on <select value=${to} disabled=${Boolean(job && !job.ended)} onChange=${(event) => setTo(event.target.value)}>
-      <option value="">the node that fits best</option>${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
+      <option value="">choose automatically</option>${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
     <${Failure} why=${failure} />
     <div aria-live="polite">${job ? html`<ul class="rows"><${Transfer} of=${job} again=${again} /></ul>` : !failure && html`<${Loading} />`}</div>
     ${job?.recovery.length > 0 && html`<${Table} name="Apps of ${node}" columns=${["App", "State", "Restore to", "Backup", "Note"]}>
       ${job.recovery.map((one) => html`<tr key=${one.app}><th scope="row">${one.app}</th>${cell("State", STATES[one.state])}${cell("Restore to", one.to || "-")}
         ${cell("Backup", one.made_ms ? html`${new Date(one.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" })}, <${Moment} ms=${one.made_ms} />` : "-")}
         ${cell("Note", one.notes.join("; ") || "-")}</tr>`)}<//>`}
-    ${planned.length > 0 && html`<p><strong>Changes after each backup will be lost.</strong> If ${node} may come back, waiting for it loses nothing.</p>
+    ${planned.length > 0 && html`<p><strong>Data written since the last backup will be lost.</strong> If ${node} may come back, wait for it instead.</p>
       <button type="button" class="danger" onClick=${() => begin({ apps: planned.map((one) => one.app) })}>Recover ${planned.length === 1 ? planned[0].app : `${planned.length} apps`}</button>`}`;
 }

@@ -38,25 +38,25 @@ function Form() {
     onChange=${() => setKind(value)} /> ${title}</label>`;
   const isService = isImage || port !== "";
   return html`<form onSubmit=${start}><div class="columns"><div class="panel steps">
-      <fieldset><legend>What</legend>${choice("container", "Image")}${choice("process", "Command")}</fieldset>
+      <fieldset><legend>Type</legend>${choice("container", "Image")}${choice("process", "Command")}</fieldset>
       ${isImage ? html`<label>Image <input name="image" ref=${first} required placeholder="nginx:1.27" autocomplete="off" autocapitalize="none" /></label>
         <label>Command <input name="command" placeholder="the image's default" autocomplete="off" spellcheck="false" /></label>`
-    : html`<label>Command <textarea name="command" required rows="4" cols="60" placeholder="sh runs these lines" spellcheck="false"
+    : html`<label>Command <textarea name="command" required rows="4" cols="60" placeholder="a script for sh" spellcheck="false"
         autocapitalize="none"></textarea></label>`}
-      <div class="tools"><label>It listens on port <input name="port" type="number" min="1" max="65535" value=${port}
+      <div class="tools"><label>Port that the app listens on <input name="port" type="number" min="1" max="65535" value=${port}
           onInput=${(event) => setPort(event.target.value)} /></label>
-        ${port && mayPublish && html`<label>Publish it at <input name="publish" type="number" min="1" max="65535" placeholder="no port"
+        ${port && mayPublish && html`<label>Published port <input name="publish" type="number" min="1" max="65535" placeholder="none"
           defaultValue=${freePort(work)} /></label>`}</div>
       <div class="tools"><label>Name <input name="name" autocomplete="off" autocapitalize="none" placeholder="generated" /></label>
         <label>Replicas <input name="replicas" type="number" min="1" max="10000" defaultValue="1" required /></label></div>
-      <label>It is <select name="mode" key=${isService}>
+      <label>Run as <select name="mode" key=${isService}>
         <option value="service" defaultSelected=${isService}>a service: restarts whenever it exits</option>
-        <option value="batch" defaultSelected=${!isService}>a task: runs until it is done</option></select></label></div>
+        <option value="batch" defaultSelected=${!isService}>a task: runs once</option></select></label></div>
     <div class="panel steps whole-width"><h2>Advanced options</h2>
       <label>Variables <textarea name="env" rows="5" placeholder="NAME=VALUE" spellcheck=${false} autocapitalize="none"></textarea></label>
-      <label>A folder whose data is kept <input name="volume" placeholder=${isImage ? "/var/lib/data" : "data"} autocapitalize="none" /></label>
-      <label>Memory limit (MB) <input name="memory" type="number" min="1" placeholder="any" /></label>
-      <p class="quiet">All other options: <a href="#/run/file">a Compose file</a>, or <${Command} text="stratoswarm run --help" /></p></div></div>
+      <label>Volume (a folder whose data is kept) <input name="volume" placeholder=${isImage ? "/var/lib/data" : "data"} autocapitalize="none" /></label>
+      <label>Memory limit (MB) <input name="memory" type="number" min="1" placeholder="none" /></label>
+      <p class="quiet">For more options, use <a href="#/run/file">a Compose file</a> or see <${Command} text="stratoswarm run --help" /></p></div></div>
     <button class="primary">Start</button></form>
     <${Failure} why=${mistake || failure} />`;
 }
@@ -65,16 +65,16 @@ function Form() {
 const variablesOf = (text) => text.split(/\r?\n/).filter((one) => one.trim()).map((one) => /^\s*([^=\s]+)=(.*)$/.exec(one)?.slice(1) ?? null);
 
 function mistakeIn({ kind, image, command, env }) {
-  if (variablesOf(env).includes(null)) return { field: "env", what: "Write each variable in a line of its own, as NAME=VALUE", unchanged: NOT_STARTED };
+  if (variablesOf(env).includes(null)) return { field: "env", what: "Write each variable on its own line, as NAME=VALUE", unchanged: NOT_STARTED };
   if (kind !== "container") return null;
   const quote = openQuote(command);
   if (/\s/.test(image.trim())) {
-    const what = "The name of an image is one word, such as nginx:1.27. A whole docker run goes where a Compose file does";
+    const what = "An image name is one word, such as nginx:1.27. To paste a whole docker run command, use the Compose file tab";
     return { field: "image", what, unchanged: NOT_STARTED };
   }
   const operator = shellOperator(command);
   if (operator && !quote) {
-    const what = `No shell reads the command of an image, so ${operator} would be a word of it. Write  sh -c '...'  around it`;
+    const what = `The command does not run in a shell, so ${operator} would be passed as an argument. Wrap the command in  sh -c '...'`;
     return { field: "command", what, unchanged: NOT_STARTED };
   }
   return quote ? { field: "command", what: `The command has a quotation mark ${quote} that is not closed`, unchanged: NOT_STARTED } : null;

@@ -46,7 +46,7 @@ function Owner({ name, list, silent, again }) {
     onClick=${() => setOpen(open === title ? "" : title)}>${title} ...</button>`;
   const Form = open === "Move" ? Move : Backup;
   const removal = (one) => remove(`${one.name} of ${one.service || one.workload} on ${one.node}`,
-    one.lost ? "Its lost data is given up, and its app starts empty." : `Its ${size(one.size)} of data are deleted permanently.`,
+    one.lost ? "This gives up on the lost data. The app will start with an empty volume." : `This permanently deletes ${size(one.size)} of data.`,
     `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`);
   return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
       <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
@@ -57,7 +57,7 @@ function Owner({ name, list, silent, again }) {
         ${cell("Node", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
-        ${cell("Last backup", one.leftover ? "none needed: an old copy" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed node" : ""}` : html`<span class="warn">never</span>`)}
+        ${cell("Last backup", one.leftover ? "not needed (old copy)" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed node" : ""}` : html`<span class="warn">never</span>`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 
@@ -77,15 +77,15 @@ function Backup({ name, begun }) {
   const [found, failure] = useAnswer("/v1/folders");
   if (!found) return html`<${Failure} why=${failure} />`;
   const choices = placesOf(found.items.filter((one) => !one.read_only));
-  return html`<${Transfer} label="Into the folder" choices=${choices} path="/v1/backups/${part(name)}" verb="Back up" begun=${begun}>
+  return html`<${Transfer} label="Folder" choices=${choices} path="/v1/backups/${part(name)}" verb="Back up" begun=${begun}>
     ${choices.length === 0 && html`<${NoFolder} />`}
-    <p>Into a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p><//>`;
+    <p>To back up to a file on your machine: <${Command} text="stratoswarm volume backup ${name}" /></p><//>`;
 }
 
 function Move({ name, list, begun }) {
   const names = useTakers((node) => !list.every((one) => one.node_uid === node.node_uid));
-  return html`<${Transfer} label="To the node" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
-    <p>${names?.length === 0 ? "No other node accepts workloads." : `${name} moves with its data, and stops for the last part of the copy.`}</p><//>`;
+  return html`<${Transfer} label="Move to node" choices=${(names || []).map((node) => [node, { node, workload: name }])} path="/v1/moves" verb="Move" begun=${begun}>
+    <p>${names?.length === 0 ? "No other node accepts workloads." : `${name} will move with its data. It is stopped briefly at the end of the copy.`}</p><//>`;
 }
 
 // ---- images
@@ -98,12 +98,12 @@ function Images() {
   const isOperator = useMay()("operator");
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />${question}
-    ${shown.length > 0 && html`<${Table} name="Images" columns=${["Image", "Size", "For", "Pushed", "Used by", "Action"]}>
+    ${shown.length > 0 && html`<${Table} name="Images" columns=${["Image", "Size", "Platforms", "Pushed", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>${cell("Size", size(one.size))}
-        ${cell("For", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${userOf(one.pushed_by)}`)}${cell("Used by", usersOf(one))}
-        <td class="actions">${isOperator && !one.used_by.length && remove(one.name, "Nodes can no longer get it from the cluster.", `/v1/images/${part(one.name)}`)}</td>
+        ${cell("Platforms", one.platforms.join(", "))}${cell("Pushed", `${ago(one.pushed_ms, at)} ago by ${userOf(one.pushed_by)}`)}${cell("Used by", usersOf(one))}
+        <td class="actions">${isOperator && !one.used_by.length && remove(one.name, "Nodes will no longer be able to pull this image from the cluster.", `/v1/images/${part(one.name)}`)}</td>
       </tr>`)}<//>${more}`}
-    <p>An image of your machine runs on every node without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
+    <p>To run a local image on the nodes without a registry: <${Command} text="stratoswarm image push IMAGE" /></p>`;
 }
 
 // ---- secrets
@@ -115,9 +115,9 @@ function Secrets() {
   const at = useClock(30000);
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />${question}
-    ${shown.length > 0 && html`<${Table} name="Secrets" columns=${["Secret", "Set", "Used by", "Action"]}>
+    ${shown.length > 0 && html`<${Table} name="Secrets" columns=${["Secret", "Last changed", "Used by", "Action"]}>
       ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.name}</th>
-        ${cell("Set", `${ago(one.set_ms, at)} ago by ${userOf(one.set_by)}`)}${cell("Used by", usersOf(one))}
+        ${cell("Last changed", `${ago(one.set_ms, at)} ago by ${userOf(one.set_by)}`)}${cell("Used by", usersOf(one))}
         <td class="actions">${!one.used_by.length && remove(one.name, "Its value cannot be recovered.", `/v1/secrets/${part(one.name)}`)}</td></tr>`)}<//>${more}`}
     <h2>Set a secret</h2><${NewSecret} known=${found.items} again=${again} />`;
 }
@@ -136,14 +136,14 @@ function NewSecret({ known, again }) {
     if (!set) return;
     box.value = "";
     setName("");
-    setTold(`${set.name} ${set.is_same ? "had this value" : "is set"}${set.updated.length ? `; ${few(set.updated, 3)} will get it` : ""}.`);
+    setTold(`${set.name} ${set.is_same ? "already had this value" : "was saved"}${set.updated.length ? `; ${few(set.updated, 3)} will be updated` : ""}.`);
     again();
   };
   const plain = { spellcheck: false, autocapitalize: "none", autocomplete: "off", required: true };
   return html`<form class="panel steps whole-width" onSubmit=${submit}>
     <label>Name <input ...${plain} value=${name} pattern=".*[^. ].*" onInput=${(event) => setName(event.target.value)} /></label>
-    <label>Value, which is never shown again <textarea ...${plain} name="secret" rows="3" /></label>
+    <label>Value (never shown again) <textarea ...${plain} name="secret" rows="3" /></label>
     ${before?.used_by.length > 0 && html`<p>A new value updates ${counted(before.used_by.length, "workload")}: ${usersOf(before)}.</p>`}
-    <button class="primary">${before ? "Replace it" : "Set it"}</button>
+    <button class="primary">${before ? "Replace secret" : "Save secret"}</button>
     <${Failure} why=${failure} /></form><p role="status">${told}</p>`;
 }

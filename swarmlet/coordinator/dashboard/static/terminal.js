@@ -10,7 +10,7 @@ const PIECE = 4000;
 const KEYS = { Esc: "\x1b", Tab: "\t" };
 const ARROWS = [["←", "Left", "D"], ["↑", "Up", "A"], ["↓", "Down", "B"], ["→", "Right", "C"]];
 const THEME = { background: "#0e1312", foreground: "#e6ecea", cursor: "#63cdb9", selectionBackground: "#2f5a52" };
-const BROKEN = { what: "The connection to the shell was closed", unchanged: "A proxy in front of this page has to pass on a WebSocket" };
+const BROKEN = { what: "The connection to the shell was closed", unchanged: "If a proxy is in front of the dashboard, it must forward WebSockets" };
 
 /**
  * Returns a document for xterm.js, and what removes its styles. It writes styles as text, which the content policy forbids;
@@ -119,5 +119,5 @@ function Screen({ path, again }) {
     <div class="screen" key="screen"><div ref=${place}></div></div>
     <p class="heading quiet"><span>Shift+Tab leaves the terminal. The shell ends when you leave this page.</span>
       <label><input type="checkbox" checked=${isSpoken}
-        onChange=${press((it) => setSpoken(it.options.screenReaderMode = !isSpoken))} /> For a screen reader</label></p>`;
+        onChange=${press((it) => setSpoken(it.options.screenReaderMode = !isSpoken))} /> Screen reader mode</label></p>`;
 }

@@ -6,11 +6,11 @@ const PATH = "/v1/agents/update";
 const BUSY_MS = 2000;
 // How far a device is, the most urgent first; each with the state whose look it has.
 const PROGRESS = {
-  failed: ["failed", "failed"], cannot: ["cannot be updated", "ailing"], restarting: ["restarts", "starting"], downloading: ["downloads", "starting"],
-  ready: ["waits for its wave", "scheduled"], queued: ["is downloading", "scheduled"], away: ["is offline", "left"], updated: ["updated", "succeeded"],
+  failed: ["failed", "failed"], cannot: ["cannot be updated", "ailing"], restarting: ["restarting", "starting"], downloading: ["downloading", "starting"],
+  ready: ["downloaded, waiting its turn", "scheduled"], queued: ["queued", "scheduled"], away: ["offline", "left"], updated: ["updated", "succeeded"],
   current: ["up to date", "succeeded"],
 };
-const STATES = { running: "is in progress", waiting: "waits for its time window", halted: "is halted", stopped: "was stopped", done: "is done" };
+const STATES = { running: "is in progress", waiting: "is waiting for its time window", halted: "is halted", stopped: "was stopped", done: "is done" };
 
 export function Updates() {
   const [update, failure, again] = useAnswer(PATH);
@@ -38,26 +38,26 @@ export function Updates() {
   return html`<${Failure} why=${failure} />
     ${update.state !== "none" && html`<div class="heading"><h2>The update to ${update.version} ${STATES[update.state] || update.state}</h2>
         ${isAdmin && html`<div class="tools">${["halted", "stopped"].includes(update.state) && html`<button type="button" onClick=${act("/retry")}>Try again</button>`}
-          ${(isBusy || update.state === "halted") && html`<button type="button" class="danger" onClick=${act("/stop")}>Stop it</button>`}</div>`}</div>
+          ${(isBusy || update.state === "halted") && html`<button type="button" class="danger" onClick=${act("/stop")}>Stop update</button>`}</div>`}</div>
       ${update.reason && html`<p>${update.reason}</p>`}<${Devices} of=${update} name="The update" />`}
     ${isAdmin && !isBusy && html`<h2>Update nodes</h2><form class="panel steps" onSubmit=${check} onInput=${() => setPlan(null)}>
       <p>Nodes get the coordinator's agent version, a few at a time. If a node does not reconnect, it rolls back, and the update halts.</p>
-      <div class="tools"><label>Only nodes with <input name="where" placeholder="all, or city=berlin" autocapitalize="none" /></label>
-        <label>Only between <input name="window" placeholder="now, or 02:00-05:00" /></label></div>
+      <div class="tools"><label>Only nodes with label <input name="where" placeholder="all, or city=berlin" autocapitalize="none" /></label>
+        <label>Time window <input name="window" placeholder="now, or 02:00-05:00" /></label></div>
       <div class="tools"><button class=${due ? "" : "primary"}>Check</button>
         ${due > 0 && html`<button type="button" class="primary" onClick=${act("", plan.request)}>Update ${counted(due, "node")} to ${plan.version}</button>`}</div></form>`}
     <${Failure} why=${refusal} />
-    ${plan && html`<h2>${due ? "What would happen" : "No node would be updated"}</h2><${Devices} of=${plan} name="What would happen" />`}
-    ${isAdmin ? html`<p class="quiet">The coordinators get a new release first: <${Command} text="stratoswarm cluster update --help" /></p>`
-    : update.state === "none" && html`<p class="quiet">Nodes were never updated from here</p>`}`;
+    ${plan && html`<h2>${due ? "Planned updates" : "No node would be updated"}</h2><${Devices} of=${plan} name="Planned updates" />`}
+    ${isAdmin ? html`<p class="quiet">To install a new release, update the coordinators first: <${Command} text="stratoswarm cluster update --help" /></p>`
+    : update.state === "none" && html`<p class="quiet">No node update has run yet</p>`}`;
 }
 
 function Devices({ of: { nodes }, name }) {
   const rank = (one) => Object.keys(PROGRESS).indexOf(one.progress);
   const [shown, more] = useSome([...nodes].sort((a, b) => rank(a) - rank(b) || inOrder(a.name, b.name)), 50);
-  return shown.length > 0 && html`<${Table} name=${name} columns=${["Node", "Version", "Status", "Why"]}>${shown.map((one) => {
+  return shown.length > 0 && html`<${Table} name=${name} columns=${["Node", "Version", "Status", "Reason"]}>${shown.map((one) => {
     const [words, like] = PROGRESS[one.progress] || [one.progress];
     return html`<tr key=${one.node_uid}><th scope="row"><a href="#/nodes/${one.node_uid}">${one.name}</a></th>${cell("Version", one.version)}
-      ${cell("Status", html`<${State} of=${like} words=${words} />`)}${cell("Why", one.reason || null, "text")}</tr>`;
+      ${cell("Status", html`<${State} of=${like} words=${words} />`)}${cell("Reason", one.reason || null, "text")}</tr>`;
   })}<//>${more}`;
 }

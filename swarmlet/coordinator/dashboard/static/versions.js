@@ -12,12 +12,12 @@ export function Versions({ of: one, mayChange }) {
   const [change, failure] = useChange();
   useEffect(() => { if (found) again(); }, [one.version, one.update?.phase]);
   if (!found || found.items.length < 2) return null;
-  const changes = (version) => (version.changes ? version.changes.join(", ") || "a restart" : version.version === 1 ? "the first one" : "");
+  const changes = (version) => (version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? "first deployment" : "");
   const outcome = ({ failure: why, is_current: isCurrent }) => (why ? html`<span class="bad">failed:</span> ${why}`
     : isCurrent && (one.update.phase === "settled" ? html`<span class="good">up to date</span>` : html`<span class="busy">rolling out</span>`));
   return html`<h2>Versions</h2><${Spread} of=${one} versions=${found.items} />
     ${asked && html`<${Sure} key=${asked} yes="Roll back to version ${asked}" close=${() => setAsked(null)}
-      text="Version ${asked} is deployed again, as a new one. Data in volumes and the values of secrets stay as they are now."
+      text="Version ${asked} will be deployed again as a new version. Volumes and secrets keep their current contents."
       act=${() => change("POST", `${path}/rollback`, { version: asked })} />`}<${Failure} why=${failure} />
     <${Table} name="Versions" columns=${["Version", "When", "Who", "What changed", "Status", ...(mayChange ? ["Action"] : [])]}>
       ${found.items.map((version) => html`<tr key=${version.version}>
@@ -25,7 +25,7 @@ export function Versions({ of: one, mayChange }) {
         ${cell("When", version.at_ms && html`<${Moment} ms=${version.at_ms} />`)}${cell("Who", version.by || null)}
         ${cell("Changed", changes(version) || null, "text")}${cell("", outcome(version), "text")}
         ${mayChange && html`<td class="actions">${!version.is_current && !version.failure && html`<button type="button"
-          aria-label="Roll back to this one: version ${version.version}" onClick=${() => setAsked(version.version)}>Roll back to this one</button>`}</td>`}
+          aria-label="Roll back: version ${version.version}" onClick=${() => setAsked(version.version)}>Roll back</button>`}</td>`}
       </tr>`)}<//>`;
 }
 

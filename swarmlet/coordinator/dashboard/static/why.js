@@ -10,12 +10,12 @@ const plain = (name) => PLAIN[name] || name;
 export function Why({ placement, note }) {
   const waiting = placement.findIndex((one) => one.node === null);
   const [at, setAt] = useState(0);
-  if (!placement.length) return html`<p class="quiet">${note || "It was not placed yet"}</p>`;
+  if (!placement.length) return html`<p class="quiet">${note || "This workload has not been placed on a node yet"}</p>`;
   const one = placement[Math.min(at || Math.max(0, waiting), placement.length - 1)];
   return html`${placement.length > 1 && html`<p><label>Replica <select value=${placement.indexOf(one)}
       onChange=${(event) => setAt(Number(event.target.value))}>${placement.map((each, index) => html`
-        <option value=${index}>${each.replica}${each.node ? ` · ${each.node}` : ` · waits`}</option>`)}</select></label></p>`}
-    ${one.node === null && html`<p><strong>No node can run it</strong></p>`}
+        <option value=${index}>${each.replica}${each.node ? ` · ${each.node}` : ` · pending`}</option>`)}</select></label></p>`}
+    ${one.node === null && html`<p><strong>No node can run this replica</strong></p>`}
     ${one.scores.length > 0 && html`<${Scores} of=${one} />`}
     ${one.refused.length > 0 && html`<${Refused} list=${one.refused} />`}`;
 }
@@ -27,9 +27,9 @@ function Scores({ of: one }) {
   const most = Math.max(...scores.map((score) => Object.values(score.parts).reduce((sum, part) => sum + Math.max(0, part), 0)), 0.01);
   const equal = scores.filter((score) => Math.abs(score.total - scores[0].total) < 0.005).length;
   const verdict = scores.length === 1 ? `${one.node} is the only node that fits`
-    : equal > 1 ? `${equal} nodes fit equally well; ${one.node} was first` : `${one.node} suits it best of ${scores.length} nodes`;
+    : equal > 1 ? `${equal} nodes fit equally well; ${one.node} was chosen` : `${one.node} is the best fit among ${scores.length} nodes`;
   return html`${one.node && html`<p>${verdict}</p>`}<details><summary>Details</summary>
-    <p class="quiet">Of the nodes that fit, the one with the most points gets the replica.</p>
+    <p class="quiet">Each suitable node gets a score, and the replica runs on the node with the most points.</p>
     <ul class="legend">${names.map((name, at) => html`<li><span class="swatch part${at % 12}"></span> ${plain(name)}</li>`)}</ul>
     <table class="scores"><thead><tr><th scope="col">Node</th><th scope="col">Points</th><th scope="col">Breakdown</th></tr></thead>
     <tbody>${scores.slice(0, SCORES).map((score) => html`<tr key=${score.node}>

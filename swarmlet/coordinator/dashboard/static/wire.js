@@ -119,13 +119,13 @@ async function answerTo(method, path, body, session) {
   try {
     answer = await fetch(HOME + path, { method, headers, body: body instanceof Uint8Array ? body : JSON.stringify(body) });
   } catch {
-    throw new Refusal({ code: "", what: "The dashboard's server does not answer. If  stratoswarm ui  has exited, run it again." });
+    throw new Refusal({ code: "", what: "The dashboard's server is not responding. If  stratoswarm ui  has exited, run it again." });
   }
   if (answer.ok) return answer;
   if (answer.status === 401) setState("signed-out");
   let told = { code: "", what: `${answer.status} ${answer.statusText}` };
   try { told = (await answer.json()).error; } catch { /* not one of ours */ }
-  throw new Refusal(told.code === AWAY ? { code: AWAY, what: "The coordinator does not answer", unchanged: told.unchanged } : told);
+  throw new Refusal(told.code === AWAY ? { code: AWAY, what: "The coordinator is not responding", unchanged: told.unchanged } : told);
 }
 
 /** Returns a WebSocket to a route; its first message says who we are. */

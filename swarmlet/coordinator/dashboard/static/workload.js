@@ -15,7 +15,7 @@ import { Links, modeOf, WorkState } from "./work.js";
 
 const SHOWN = 50;
 const PHASES = {
-  canary: "tried on a few replicas first", rolling: "replacing replicas", reverting: "rolling back to the last good version", paused: "paused",
+  canary: "testing on a few replicas first", rolling: "replacing replicas", reverting: "rolling back to the last good version", paused: "paused",
 };
 const FINISHED = ["succeeded", "failed", "stopped"];
 const OVER = [...FINISHED, "lost"];
@@ -34,7 +34,7 @@ export function Workload({ path: [ref] }) {
   const problems = known.filter(({ workloads }) => workloads.some((part) => part.workload_id === one.workload_id));
   const isExplained = one.state === "scheduled" || problems.some(({ detail, kind }) => detail.includes(one.reason) || kind === "nodes-down");
   const waits = one.state === "pending";
-  const why = html`<h2>${waits ? "Why it is pending" : "Why it runs there"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
+  const why = html`<h2>${waits ? "Why it is pending" : "Placement"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
   const devices = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
   const isOver = FINISHED.includes(one.state);
   const hasFailed = one.update?.failed && problems.some(({ kind, dismissed_by: who }) => kind === "update-failed" && !who);
@@ -63,7 +63,7 @@ function summary(one) {
   if (one.state === "scheduled" && !one.down) return withLocalTimes(one.reason);
   const homes = [...new Set(one.assignments.filter((place) => stateOf(place) === "running").map((place) => place.node))];
   const where = homes.length ? ` on ${few(homes, 3)}` : "";
-  return `${one.running} of ${one.wanted} replicas run${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
+  return `${one.running} of ${one.wanted} replicas running${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
 }
 
 /** Returns the state of a replica for people: its device and its health check count only while it runs. */
@@ -135,11 +135,11 @@ function Forward({ of: one }) {
     setUrl((await change("POST", "/forward", { workload: one.workload_id, port }))?.url || "");
   };
   return html`<form class="panel steps" onSubmit=${open}>
-    <p>A port that is not published opens on the machine of <code>stratoswarm ui</code> alone, while that runs.</p>
-    <div class="tools"><label>It listens on port <input name="port" type="number" min="1" max="65535" required=${one.spec.kind === "container"}
+    <p>Forward an unpublished port to the machine that runs <code>stratoswarm ui</code>, until that command exits.</p>
+    <div class="tools"><label>Port of the service <input name="port" type="number" min="1" max="65535" required=${one.spec.kind === "container"}
         defaultValue=${one.spec.port || one.spec.ports?.[0]?.port || ""} onInput=${() => setUrl("")} /></label></div>
     ${url ? html`<a class="button open" href=${url} target="_blank" rel="noopener noreferrer">Open ${url.slice("http://".length)} <span aria-hidden="true">↗</span></a>`
-    : html`<button class="primary">Forward it</button>`}<${Failure} why=${failure} /></form>`;
+    : html`<button class="primary">Forward port</button>`}<${Failure} why=${failure} /></form>`;
 }
 
 /** Returns the usage of a workload's replicas by their ids; the share of a core needs two measurements. */
@@ -173,12 +173,12 @@ function Replicas({ id, list, at, hasShell }) {
   const isPast = (place) => ["stopped", "lost"].includes(place.state);
   const past = list.every(isPast) ? 0 : list.filter(isPast).length;
   const [shown, more] = useSome(list.filter((place) => isWhole || !past || !isPast(place)).sort((a, b) => rank(a) - rank(b)), SHOWN);
-  return html`<${Table} name="Replicas" columns=${["Replica", "Node", "Status", "Since", "CPU", "Memory", "Restarts", "Version", "Why", ...(hasShell ? ["Action"] : [])]}>
+  return html`<${Table} name="Replicas" columns=${["Replica", "Node", "Status", "Since", "CPU", "Memory", "Restarts", "Version", "Reason", ...(hasShell ? ["Action"] : [])]}>
       ${shown.map((one) => html`<tr key=${one.assignment_id}><th scope="row">${one.replica}</th>
         ${cell("Node", html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}${cell("Status", html`<${State} of=${stateOf(one)} />`)}
         ${cell("Since", ago(one.since_ms, at))}${cell("CPU", percent(used(one).permille))}${cell("Memory", memoryOf(used(one)) || "–")}
-        ${cell("Restarts", one.restarts)}${cell("Version", one.version)}${cell("Why", withLocalTimes(one.reason) || null, "text")}
+        ${cell("Restarts", one.restarts)}${cell("Version", one.version)}${cell("Reason", withLocalTimes(one.reason) || null, "text")}
         ${hasShell && html`<td class="actions">${stateOf(one) !== "down" && one.state === "running" && html`<a class="button"
           href="#/shell/${id}?replica=${one.replica}" aria-label="Shell in replica ${one.replica}">Shell</a>`}</td>`}</tr>`)}<//>
-    ${more || (past > 0 && !isWhole && html`<p><button type="button" onClick=${() => setWhole(true)}>and ${past} that ended</button></p>`)}`;
+    ${more || (past > 0 && !isWhole && html`<p><button type="button" onClick=${() => setWhole(true)}>Show ${past} stopped</button></p>`)}`;
 }

@@ -30,7 +30,7 @@ export function Workloads({ query }) {
       <button type="button" onClick=${showFinished}>Show finished</button></div>
     <${Failure} why=${refused} />
     ${list.length > 0 ? html`<${List} of=${list} mayTick=${may("operator")} />`
-    : html`<p class="quiet">${every.length ? "No app matches your search" : "Nothing runs yet"}</p>`}`;
+    : html`<p class="quiet">${every.length ? "No app matches your search" : "No apps yet"}</p>`}`;
 }
 
 function List({ of: list, mayTick }) {
@@ -41,12 +41,12 @@ function List({ of: list, mayTick }) {
   return html`${mayTick && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === list.length}
       onChange=${(event) => tick(list.map((one) => one.workload_id), event.target.checked)} /> All ${list.length}</label>
       ${chosen.length > 0 && html`<${Ticked} of=${chosen} />`}</div>`}
-    <${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "What", "Why", "Address"]}>
+    <${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "Image or command", "Reason", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
         <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Select ${one.name}" checked=${ticked.has(one.workload_id)}
           onChange=${(event) => tick([one.workload_id], event.target.checked)} /> `}<a href="#/workloads/${one.workload_id}">${wholeName(one)}</a></th>
         ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
-        ${cell("What", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Why", withLocalTimes(one.reason) || null, "text")}
+        ${cell("Image or command", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Reason", withLocalTimes(one.reason) || null, "text")}
         <td class="actions"><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
 }
 
