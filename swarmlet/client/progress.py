@@ -370,6 +370,8 @@ def _waits(item: WorkloadView) -> ChangeStatus | None:
     """Return the status of a workload that waits for a node; ``None`` when it does not wait."""
     if item.state is not WorkloadState.PENDING or not item.reason:
         return None
+    if item.held:
+        return ChangeStatus(f"is waiting while {item.reason}")
     if item.waits_for is WaitsFor.ROOM:
         then = f"{item.reason}{wait.remedy_of(item)}"
         return ChangeStatus(f"waits for free resources, and then starts automatically: {then}", End.THROUGH)

@@ -461,6 +461,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     condition: str = ""
     listens: bool | None = None
     dropped: str | UnsetType = UNSET  # ``pruned`` or ``removed``: it is no longer a part of its app
+    held: bool | UnsetType = UNSET  # it is stopped while its data is moved or restored; lists lack it
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -72,6 +72,12 @@ def test_nobody_waits_for_a_workload_that_only_its_lost_node_can_run() -> None:
     assert change_status(change(), web(assignments=(), **waiting)).end is None
 
 
+def test_a_deployment_waits_while_the_data_of_its_workload_moves() -> None:
+    stopped = web(state=WorkloadState.PENDING, waits_for=WaitsFor.ROOM, running=0, reason="its data moves")
+    assert change_status(change(), stopped).end is End.THROUGH
+    assert change_status(change(), msgspec.structs.replace(stopped, held=True)).end is None
+
+
 def test_a_daemon_that_was_not_scheduled_yet_is_waited_for() -> None:
     daemon = msgspec.structs.replace(SPEC, mode=Mode.DAEMON)
     item = web(spec=daemon, state=WorkloadState.STARTING, wanted=0, running=0, assignments=())

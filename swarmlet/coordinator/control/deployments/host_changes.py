@@ -29,13 +29,21 @@ def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[Workl
     Raises:
         SwarmletError: ``SWL-553``.
     """
+    for spec, new in _new_privileges(cluster, app, specs):
+        raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
+
+
+def _new_privileges(
+    cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec]
+) -> Iterator[tuple[WorkloadSpec, list[str]]]:
+    """Yield each workload that asks for privileges which it does not have yet, with those privileges."""
     privileged = [spec for spec in specs if host_access(spec)]
     rows = {row.spec.name: row for row in (oldest_first(cluster, app) if privileged else ())}
     for spec in privileged:
         row = rows.get(spec.name)
         held = privileges_of(row.spec) if row and not row.rollout.dropped else ()
         if new := [one for one in privileges_of(spec) if {one, one.removesuffix(":ro")}.isdisjoint(held)]:
-            raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
+            yield spec, new
 
 
 def host_warnings(
@@ -134,8 +142,10 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
 
 
 def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
-    """Yield the shared folders that a restore does not bring back, and those that the app loses by it."""
+    """Yield the host folders that a restore lacks or takes away, and the privileges that it adds."""
     yield from filter(None, [why_not_backed_up(specs)])
+    for spec, new in _new_privileges(cluster, app, specs):
+        yield f"this backup gives {spec.own_name} access to its node, which amounts to root: {few(new, 8)}"
     now = {row.spec.name: row.spec for row in oldest_first(cluster, app)} if app else {}
     for spec in specs:
         for sentence in left_folders(now.get(spec.name, spec), spec):

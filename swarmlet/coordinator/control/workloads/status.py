@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup, paging
@@ -74,7 +75,7 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         prospect = Prospect(None, prospect_of(cluster, row).remedy)
     placement = services.planning.placement(row.workload_id)
     view = workload_view(cluster, row, placement, status_of(services, row), prospect)
-    view = replace(view, links=links_of(services, row))
+    view = replace(view, links=links_of(services, row), held=row.workload_id in cluster.whole.holds or UNSET)
     if row.spec.mode is Mode.DAEMON and not row.stopping:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:
