@@ -32,7 +32,10 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
         SwarmletError: There is no such application, it does not end, or a volume cannot be removed.
     """
     if name == OFFSITE_APP and api.offsite.get().on:
-        raise usage_error(f"{name} makes the off-site copies", "to turn them off:  stratoswarm offsite off")
+        raise usage_error(
+            f"{name} is the built-in app for off-site copies, and cannot be removed directly",
+            "to turn off-site copies off:  stratoswarm offsite off",
+        )
     if with_volumes:
         _refuse_absent_nodes(api, name)
     removed = api.deployments.remove(name)
@@ -61,7 +64,7 @@ def _refuse_absent_nodes(api: Api, name: str) -> None:
     own = _owned_by(name, listed.items)
     if away := next((one for one in own if one.node in listed.silent and not one.lost), None):
         raise usage_error(
-            f"{away.node} has a volume of {name} and does not answer, so nothing was removed",
+            f"nothing was removed, because {away.node} holds a volume of {name} and is not responding",
             f"start {away.node}; if it is lost, first run  stratoswarm nodes rm {away.node}",
         )
 

@@ -28,7 +28,9 @@ def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[Workl
         own = {item.workload_id: item for item in items if item.spec.app and item.spec.app in names}
         if not own:
             others = sorted({item.spec.app for item in items if item.spec.app})
-            running = f"there are {few(others, 5)}" if others else "none is running"
+            running = (
+                f"the running apps are {few(others, 5)}" if others else "the cluster has no running apps"
+            )
             raise usage_error(f"no app {app[:63]!r} is running: {running}", "stratoswarm ps")
         found |= own
     return list(found.values())

@@ -81,29 +81,29 @@ _RULES: Final[dict[str, _Rule]] = {
     **dict.fromkeys(("replica", "replicas", "tail"), (_of(int), "a whole number")),
     **dict.fromkeys(("backup", "python", "source", "target"), (_is_path, "a path")),
     "command": (_one_or_list_of(_of(str), _of(str, os.PathLike, int, float)), "a string, or a list of words"),
-    "environment": (_is_environment, "a dict of texts"),
+    "environment": (_is_environment, "a dict of strings"),
     "file": (_is_files, "a path, a list of paths, or a dict"),
     "function": (callable, "a function"),
     "initializer": (callable, "a function without arguments"),
-    "inputs": (_is_iterable, "a list, or anything else that a loop can go through"),
+    "inputs": (_is_iterable, "a list or another iterable"),
     **dict.fromkeys(("ordered", "progress", "return_exceptions"), (_of(bool, int), "True or False")),
     "requirements": (_one_or_list_of(_is_path, _is_path), "a list of packages, or a requirements file"),
     "results": (lambda value: value in ("pickle", "json"), '"pickle" or "json"'),
-    "retries": (lambda value: _of(int)(value) and value >= 0, "a whole number from 0 on"),
-    "workers": (lambda value: _of(int)(value) and value >= 1, "a whole number from 1 on"),
+    "retries": (lambda value: _of(int)(value) and value >= 0, "a whole number, 0 or more"),
+    "workers": (lambda value: _of(int)(value) and value >= 1, "a whole number, 1 or more"),
     "input": (_of(bytes, bytearray, str), "bytes or a string"),
     "overwrite": (_one_or_list_of(_of(str), _of(str)), "a list of volumes"),
-    "plan": (_is_plan, "what Swarm.plan returns"),
+    "plan": (_is_plan, "the result of Swarm.plan"),
     "dashboard": (_of(bool, int), "True or False"),
     "memory": (_of(str), 'a size such as "2g"'),
-    "n_workers": (lambda value: _of(int)(value) and value >= 0, "a whole number from 0 on"),
+    "n_workers": (lambda value: _of(int)(value) and value >= 0, "a whole number, 0 or more"),
     "ports": (_is_ports, "a range of ports, such as range(20000, 20100)"),
     "swarm": (lambda value: hasattr(value, "api"), "a Swarm"),
-    "threads": (lambda value: _of(int)(value) and value >= 1, "a whole number from 1 on"),
+    "threads": (lambda value: _of(int)(value) and value >= 1, "a whole number, 1 or more"),
     "timeout": (_is_seconds, "a number of seconds"),
     "without": (_one_or_list_of(_of(str), _of(str)), "a list of keys"),
     "no_copy": (_one_or_list_of(_of(str), _of(str)), "a list of paths"),
-    "words": (_is_words, 'each word of a command as a string of its own, as in exec("ls", "-l")'),
+    "words": (_is_words, 'each word of the command as a separate string, as in exec("ls", "-l")'),
 }
 #: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
 _OPTIONS: Final = (
@@ -125,13 +125,13 @@ def _check(method: str, arguments: Mapping[str, Any], known: Sequence[str]) -> N
     """
     for name, value in arguments.items():
         if name not in known:
-            hint = near_miss(name, tuple(known)) or f"it takes {', '.join(known) or 'none'}"
+            hint = near_miss(name, tuple(known)) or f"the valid arguments are: {', '.join(known) or 'none'}"
             raise usage_error(f"{method} has no argument {name}", hint)
         is_right, expected = _RULES[name]
         if not is_right(value):
-            wrong = "these words" if name == "words" else f"this {type(value).__name__} as {name}"
+            wrong = "these command arguments" if name == "words" else f"this {type(value).__name__} as {name}"
             wrong = f"results={value!r:.40}" if name == "results" else wrong  # other values may be secret
-            raise wrong_value(f"{method} cannot take {wrong}", f"give {expected}")
+            raise wrong_value(f"{method} does not accept {wrong}", f"pass {expected}")
 
 
 def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:

@@ -24,7 +24,7 @@ CONTEXT: Final = "STRATOSWARM_CONTEXT"
 ACCESS: Final = "STRATOSWARM_ACCESS"
 _ACCESS_FILE: Final = "STRATOSWARM_ACCESS_FILE"
 _MOST_BYTES: Final = 64 * 1024
-_NEW_LINE: Final = "stratoswarm users token NAME --access  prints one"
+_NEW_LINE: Final = "stratoswarm users token NAME --access  prints an access string"
 
 Say = Callable[[str], None]
 
@@ -50,11 +50,12 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
         return connect_with_access(_access_of_variables(), say, source=ACCESS)
     if "swarm_" in context:  # no name has that, and an error about the name would show a secret
         hint = (
-            f"a line of access goes into Swarm(access=LINE) or {ACCESS}, an invitation to  stratoswarm login"
+            f"pass an access string as Swarm(access=LINE) or in {ACCESS}; pass an invitation to  stratoswarm "
+            "login"
         )
         raise usage_error("the value given as the context is a secret, not the name of a context", hint)
     if context == LOCAL and not portable.IS_LINUX:
-        detail = f"{portable.NAME} cannot run a coordinator yet, and no cluster on another machine is chosen"
+        detail = f"{portable.NAME} cannot run a coordinator yet, and no remote cluster is selected"
         hint = f"stratoswarm login INVITATION, or set {ACCESS}"
         if known := context_files.names():
             hint = f"stratoswarm context use {known[0]};  or  {hint}"
@@ -84,8 +85,8 @@ def connect_with_access(line: str, say: Say, *, source: str) -> Api:
 
     access = read_access(line)
     if access is None or not access.endpoints:
-        fault = "has a token, which does not say where its cluster is" if TOKEN in line else ""
-        fault = fault or ("has no whole line of access" if line.strip() else "is empty")
+        fault = "contains only a token, without the cluster's address" if TOKEN in line else ""
+        fault = fault or ("does not contain a complete access string" if line.strip() else "is empty")
         raise usage_error(f"{source} {fault}", _NEW_LINE)
     way = There(access.endpoints, client_context(authority_of(access)), token_text(access.code))
     return Api(way, say=say, context=ACCESS)
@@ -99,8 +100,8 @@ def _access_of_variables() -> str:
         with open(path, "rb") as file:  # noqa: PTH123 - commands start faster without pathlib
             return file.read(_MOST_BYTES).decode("utf-8", "replace")
     except OSError as failure:
-        detail = f"the file of {_ACCESS_FILE} cannot be read: {(failure.strerror or '?').lower()}"
-        raise usage_error(detail, f"name a file with a line of access; {_NEW_LINE}") from None
+        detail = f"the file specified in {_ACCESS_FILE} cannot be read: {(failure.strerror or '?').lower()}"
+        raise usage_error(detail, f"specify a file that contains an access string; {_NEW_LINE}") from None
 
 
 def authority_of(invitation: Invitation) -> str:
@@ -119,6 +120,6 @@ def authority_of(invitation: Invitation) -> str:
     unproven = There(invitation.endpoints, unproven_context())
     text = b"".join(Api(unproven).cluster.authority()).decode("ascii", "replace")
     if sha256(der(text)).digest() != invitation.pin:
-        detail = "its authority is not the one that the invitation names"
+        detail = "the server's certificate authority does not match the invitation"
         raise error(Code.OTHER_AUTHORITY, address=unproven.shown, detail=detail)
     return text

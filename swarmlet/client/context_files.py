@@ -63,11 +63,11 @@ def directory() -> Path:
 
     base = Path(portable.config_home())
     if not base.is_absolute():
-        hint = "set HOME, or XDG_CONFIG_HOME, to a directory of yours"
+        hint = "set HOME or XDG_CONFIG_HOME to a directory that you own"
         raise error(
             Code.CONTEXT_UNUSABLE,
             name="of this user",
-            detail="this machine does not know your home",
+            detail="your home directory cannot be determined",
             hint=hint,
         )
     return base / _FOLDER
@@ -91,7 +91,7 @@ def chosen() -> str:
     """Return the context of commands that name none."""
     path = f"{portable.config_home()}/{_FOLDER}/{_CHOSEN}"
     if os.path.isabs(path):  # noqa: PTH117 - pathlib costs milliseconds at every start
-        with contextlib.suppress(OSError, UnicodeDecodeError), open(path, encoding="utf-8") as file:  # noqa: PTH123
+        with contextlib.suppress(OSError, UnicodeDecodeError), open(path, encoding=("utf-8")) as file:  # noqa: PTH123
             return file.read().strip()[:_LONGEST] or LOCAL
     return LOCAL
 
@@ -123,7 +123,7 @@ def read(name: str) -> Context:
     known = ", ".join(usable())
     if name not in names():
         hint = f"choose one of these: {known}" if known else "stratoswarm login INVITATION"
-        raise error(Code.CONTEXT_UNUSABLE, name=name, detail="there is none", hint=hint)
+        raise error(Code.CONTEXT_UNUSABLE, name=name, detail="no context has that name", hint=hint)
     folder = directory() / "contexts" / name
     try:
         _refuse_open(name, folder)
@@ -134,7 +134,7 @@ def read(name: str) -> Context:
             (folder / _TOKEN).read_text("ascii").strip(),
         )
     except (OSError, ValueError) as failure:
-        detail = failure.strerror if isinstance(failure, OSError) else "its files are damaged"
+        detail = failure.strerror if isinstance(failure, OSError) else "the context's files are damaged"
         hint = f"stratoswarm context rm {name}, then log in with a new invitation"
         raise error(Code.CONTEXT_UNUSABLE, name=name, detail=str(detail).lower(), hint=hint) from None
 
@@ -146,8 +146,11 @@ def _refuse_open(name: str, folder: Path) -> None:
     for path in (folder, folder / _TOKEN, folder / _FACTS, folder / _AUTHORITY):
         status = path.stat()
         if status.st_uid not in {os.geteuid(), 0} or stat.S_IMODE(status.st_mode) & 0o077:
-            detail = f"other users of this machine can use {path}"
-            hint = f"chmod -R go= {folder}; if it was open for long, log in again with a new invitation"
+            detail = f"other users of this machine have access to {path}"
+            hint = (
+                f"chmod -R go= {folder}; if the files were exposed for long, log in again with a new "
+                "invitation"
+            )
             raise error(Code.CONTEXT_UNUSABLE, name=name, detail=detail, hint=hint)
 
 
@@ -231,7 +234,9 @@ def _write(path: Path, text: str) -> None:
 def forget(name: str) -> None:
     """Remove a context's files."""
     if name not in names():
-        raise error(Code.CONTEXT_UNUSABLE, name=name, detail="there is none", hint="stratoswarm context ls")
+        raise error(
+            Code.CONTEXT_UNUSABLE, name=name, detail="no context has that name", hint="stratoswarm context ls"
+        )
     with _writing(name):
         _remove(directory() / "contexts" / name, is_sure=True)
 
@@ -242,5 +247,7 @@ def _writing(name: str) -> Iterator[None]:
         yield
     except OSError as failure:
         detail = f"{failure.filename or directory()}: {(failure.strerror or '?').lower()}"
-        hint = "free some space there, or make it writable; XDG_CONFIG_HOME names another directory"
+        hint = (
+            "free some disk space, make the directory writable, or set XDG_CONFIG_HOME to another directory"
+        )
         raise error(Code.CONTEXT_UNUSABLE, name=name, detail=detail, hint=hint) from None

@@ -68,7 +68,7 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     node = api.nodes.get(options.node or home or _usual_node(api))
     if "ports" not in node.capabilities:
         way = f"stratoswarm nodes grant {node.name} --allow ports"
-        raise usage_error(f"{node.name} may not open the ports 80 and 443", way)
+        raise usage_error(f"{node.name} does not have permission to open ports 80 and 443", way)
     request = _request_for(options, before, node)
     if home in {"", node.name}:
         _fetch_image(api, request(node.name), reporter)
@@ -78,8 +78,8 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     else:
         if before is not None and before.kind is not request("").workloads[0].kind:
             detail = (
-                "the certificates cannot move between a proxy that runs from an image and one that"
-                " runs as a program"
+                "the certificates cannot be moved between a proxy that runs in a container and a proxy that "
+                "runs as a process"
             )
             raise usage_error(detail, _without_certificates(node.name))
         _move(api, home, node.name, request, reporter)
@@ -87,7 +87,7 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     for name in ("behind", "private") if before and before.proxy else ():
         given, earlier = getattr(options, name), getattr(before and before.proxy, name) or ()
         if given and (dropped := [one for one in earlier if one not in given]):
-            reporter.warn(f"--{name} replaces the earlier list, so it no longer has {', '.join(dropped)}")
+            reporter.warn(f"--{name} replaces the previous list, which removes {', '.join(dropped)}")
     return _served(api, reporter)
 
 
@@ -112,8 +112,8 @@ def _usual_node(api: Api) -> str:
         return local[0]
     if len(names) != 1:
         detail = (
-            "name the node to which your router forwards ports 80 and 443:"
-            f" {few(names, 8) or 'none is ready'}"
+            "specify the node to which your router forwards ports 80 and 443: "
+            f"{few(names, 8) or 'no node is ready'}"
         )
         raise usage_error(detail, f"stratoswarm domains on {able[0] if len(able) == 1 else 'NODE'}")
     return names[0]
@@ -126,7 +126,7 @@ def _node_with_certificates(api: Api) -> str:
 
 
 def _without_certificates(node: str) -> str:
-    return f"stratoswarm domains on {node} --leave-volumes  orders new ones"
+    return f"stratoswarm domains on {node} --leave-volumes  requests new certificates"
 
 
 def _request_for(
@@ -134,9 +134,7 @@ def _request_for(
 ) -> Callable[[str], DeployRequest]:
     """Return what makes the request for the proxy on a node of some name."""
     if options.image and options.program:
-        raise usage_error(
-            "the proxy runs from an image or as a program, not both", "leave --image or --program out"
-        )
+        raise usage_error("--image and --program cannot be combined", "remove --image or --program")
     given = {name: getattr(options, name) for name in Proxy.__struct_fields__}
     proxy = replace(
         (before and before.proxy) or Proxy(), **{key: one for key, one in given.items() if one is not None}
@@ -160,7 +158,8 @@ def _fetch_image(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     except SwarmletError as failure:
         if failure.code == Code.IMAGES_UNUSABLE:
             reporter.say(
-                "without its image the proxy can run as a program:  stratoswarm domains on --program PATH"
+                "to run the proxy without an image, specify a Caddy program on the node:  stratoswarm "
+                "domains on --program PATH"
             )
         raise
 
@@ -179,7 +178,9 @@ def _move(
 ) -> None:
     """Bring the proxy to another node, with its certificates; it stays bound to ``home`` if that fails."""
     if api.nodes.get(home).state is not NodeState.READY:
-        raise usage_error(f"{home} has the certificates, and does not answer", _without_certificates(node))
+        raise usage_error(
+            f"the certificates are on {home}, which is not responding", _without_certificates(node)
+        )
     try:
         if job := transfers.begin_move(api, node, _deploy(api, request(""), reporter)):
             transfers.follow(api, reporter, job)
@@ -190,7 +191,9 @@ def _move(
 
 def _served(api: Api, reporter: Reporter) -> DomainList:
     def failure(listed: DomainList) -> SwarmletError:
-        return error(Code.PROXY_NOT_SERVING, detail=listed.proxy.why if listed.proxy else "it was stopped")
+        return error(
+            Code.PROXY_NOT_SERVING, detail=listed.proxy.why if listed.proxy else "the proxy was stopped"
+        )
 
     def is_settled(listed: DomainList) -> bool:
         return listed.proxy is None or listed.proxy.state is not DomainState.WAITING

@@ -80,7 +80,8 @@ class Here:
         """
         if not _is_owners(os.path.dirname(self.shown)):  # noqa: PTH120
             raise self._away(
-                "its directory belongs to another user or is open to others, so nothing was sent"
+                "the socket's directory belongs to another user or is open to other users, so nothing was "
+                "sent"
             )
         try:
             connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -105,11 +106,11 @@ class Here:
             case FileNotFoundError():
                 return self._away("the socket does not exist")
             case ConnectionRefusedError():
-                return self._away("nothing listens on it")
+                return self._away("nothing is listening on the socket")
             case PermissionError():
                 return error(Code.FORBIDDEN, user=str(os.getuid()), role="admin")
             case TimeoutError():
-                return self._away("it does not answer")
+                return self._away("the socket is not responding")
         return self._away(failure.strerror or str(failure))
 
     def _away(self, detail: str) -> SwarmletError:
@@ -164,9 +165,7 @@ class There:
             except UntrustedError as failure:
                 raise error(Code.OTHER_AUTHORITY, address=str(address), detail=str(failure)) from None
             except OSError as failure:
-                failures[address] = (
-                    "it does not answer" if isinstance(failure, TimeoutError) else _reason(failure)
-                )
+                failures[address] = "no response" if isinstance(failure, TimeoutError) else _reason(failure)
                 continue
             self._addresses = sorted(self._addresses, key=address.__ne__)  # other threads read the list
             connection.settimeout(timeout_s)

@@ -57,9 +57,7 @@ def refuse_special(path: Path) -> None:
         OSError: The path cannot be examined.
     """
     if kind := special(path.stat().st_mode):
-        raise _refused(
-            path, f"is neither a file nor a folder, but {kind}", "write what comes from it into a file first"
-        )
+        raise _refused(path, f"is {kind}, not a file or a folder", "save its content to a file first")
 
 
 def entries(folder: Path) -> list[FolderEntry]:
@@ -102,13 +100,13 @@ def _entry(folder: Path, path: str) -> FolderEntry:
         return FolderEntry(path, mode)
     if not stat.S_ISLNK(mode):
         raise _refused(
-            folder / path, f"is neither a file nor a folder, but {special(mode)}", "remove it there"
+            folder / path, f"is {special(mode)}, not a file or a folder", "remove it from the folder"
         )
     leads_to = (folder / path).readlink().as_posix()
     end = posixpath.normpath(posixpath.join(posixpath.dirname(path), leads_to))
     if Path(leads_to).anchor or end == ".." or end.startswith("../"):
         detail = f"is a link to {leads_to}, which is not uploaded"
-        raise _refused(folder / path, detail, "put a copy in its place")
+        raise _refused(folder / path, detail, "replace the link with a copy of its target")
     return FolderEntry(path, mode, leads_to=leads_to)
 
 
@@ -162,7 +160,7 @@ def _content(path: Path, size: int) -> Iterator[bytes]:
         while remaining > 0:
             data = file.read(min(remaining, _READ_BYTES))
             if not data:
-                raise _refused(path, "became shorter while it was read", "run the same command again")
+                raise _refused(path, "was truncated while it was being read", "run the same command again")
             remaining -= len(data)
             yield data
     yield bytes(-size % _BLOCK)

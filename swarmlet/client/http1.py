@@ -69,7 +69,7 @@ class Answer:
                 return
             data = self._reader.read1(_LONGEST if self._left is None else min(self._left, _LONGEST))
             if not data and self._left is not None:
-                raise BrokenAnswerError("in the middle of its answer")
+                raise BrokenAnswerError("in the middle of the response")
             if self._left is None:
                 self._is_over = not data
             else:
@@ -87,7 +87,7 @@ class Answer:
         """Return the length of the next chunk; 0 behind the last one, whose trailers are read."""
         digits = _line(self._reader).partition(b";")[0].strip()
         if not digits or len(digits) > _DIGITS or not set(digits) <= _HEX:
-            raise BrokenAnswerError("a part of its answer has no length")
+            raise BrokenAnswerError("a chunk of the response has no length")
         length = int(digits, 16)
         if length == 0:
             _fields(self._reader)
@@ -129,7 +129,7 @@ class Connection:
             fields["Content-Length"] = str(len(payload))
         lines = [f"{method} {path} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
         if any("\r" in line or "\n" in line for line in lines):
-            raise ValueError("a request has a line break in its head")
+            raise ValueError("a request header contains a line break")
         head = "\r\n".join([*lines, "", ""]).encode("latin-1")
         if isinstance(payload, bytes):
             self._connected.sendall(head + payload)
@@ -185,7 +185,7 @@ def _head(reader: io.BufferedReader) -> tuple[int, dict[str, str], bool]:
     version, _, rest = line.partition(b" ")
     code = rest[:3]
     if version not in {b"HTTP/1.0", b"HTTP/1.1"} or len(code) != 3 or not code.isdigit():
-        raise BrokenAnswerError("what answers there does not speak HTTP" if line else "no answer")
+        raise BrokenAnswerError("the server does not speak HTTP" if line else "no response")
     return int(code), _fields(reader), version == b"HTTP/1.0"
 
 
@@ -199,14 +199,16 @@ def _fields(reader: io.BufferedReader) -> dict[str, str]:
         name, _, value = line.decode("latin-1").partition(":")
         name, value = name.strip().lower(), value.strip()
         fields[name] = f"{fields[name]}, {value}" if name in fields else value
-    raise BrokenAnswerError("its answer has too many fields")
+    raise BrokenAnswerError("the response has too many headers")
 
 
 def _line(reader: io.BufferedReader) -> bytes:
     line = reader.readline(_LONGEST)
     if not line.endswith(b"\n"):
-        why = "with too long a line" if len(line) == _LONGEST else "in the middle of its answer"
-        raise BrokenAnswerError(why if line else "without an answer")
+        why = (
+            "a line of the response is too long" if len(line) == _LONGEST else "in the middle of the response"
+        )
+        raise BrokenAnswerError(why if line else "without a response")
     return line.rstrip(b"\r\n")
 
 
@@ -214,5 +216,5 @@ def _length(text: str | None) -> int | None:
     if text is None:
         return None
     if not (text.isascii() and text.isdigit() and len(text) <= _DIGITS):
-        raise BrokenAnswerError("its answer has no proper length")
+        raise BrokenAnswerError("the response has an invalid length")
     return int(text)

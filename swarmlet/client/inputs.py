@@ -70,4 +70,4 @@ def piped_text(is_whole: Callable[[str], object]) -> str:
         return text_of(data)
     except (OSError, UnclearError) as failure:
         cause = failure if isinstance(failure, UnclearError) else "cannot be read"
-        raise usage_error(f"standard input {cause}", "write the text in place of  -") from None
+        raise usage_error(f"standard input {cause}", "pass the text as an argument instead of  -") from None

@@ -86,10 +86,11 @@ def turn_on(
         try:
             task = api.offsite.prepare(request)
             reporter.say(
-                f"opening {without_password(place.repository)} and fetching the backups that the folder lacks"
+                f"opening {without_password(place.repository)} and downloading the backups that are missing "
+                "from the folder"
             )
             for name in filter(BACKUP_NAME.fullmatch, _output_of(api, task).splitlines()):
-                reporter.say(f"fetched {name}")
+                reporter.say(f"downloaded {name}")
         except SwarmletError as failure:
             if earlier is None and failure.code in {Code.OFFSITE_FAILED, Code.REQUEST_REFUSED}:
                 place.sheet.unlink(missing_ok=True)
@@ -157,15 +158,15 @@ def _failure_of(code: int, output: str) -> SwarmletError:
     lines = dict.fromkeys(printable(line.strip(), 300) for line in output.splitlines() if line.strip())
     detail, hint = {
         WRONG_PASSWORD: (
-            "the repository exists, and has another password",
-            f"give its recovery sheet with  --sheet FILE,  or add {PASSWORD} to  --env-file",
+            "the repository already exists, and has a different password",
+            f"specify its recovery sheet with  --sheet FILE,  or add {PASSWORD} to  --env-file",
         ),
         NO_SUCH_BACKUP: ("the off-site copies have no such backup", "check the name, or choose a later time"),
     }.get(
         code,
         (
             f"restic failed: {' | '.join([*lines][:_SHOWN])}",
-            "check the address and the keys of the repository",
+            "check the repository's address and credentials",
         ),
     )
     return error(Code.OFFSITE_FAILED, detail=detail, hint=hint, exit_code=str(code))
@@ -174,13 +175,14 @@ def _failure_of(code: int, output: str) -> SwarmletError:
 def _keys(place: Place, earlier: Keys | None) -> Keys:
     if not _REMOTE.fullmatch(place.repository):
         shown = printable(without_password(place.repository), 80)
-        detail = f"{shown!r} is not an address of a repository on another machine"
+        detail = f"{shown!r} is not the address of a remote repository"
         raise usage_error(detail, "s3:https://s3.example.com/BUCKET  or  sftp:USER@HOST:/PATH")
     given = dict(place.variables)
     for name in ("RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND", "RESTIC_REPOSITORY_FILE"):
         if name in given:
             raise usage_error(
-                f"{name} would mean something else on the node", f"use {PASSWORD} and the URL instead"
+                f"{name} is not supported, because restic runs on the node and not on this machine",
+                f"use {PASSWORD} and the URL instead",
             )
     for name in given.keys() & set(FILES):
         given[name + CONTENT] = _content_of(given.pop(name))
@@ -199,8 +201,8 @@ def _content_of(path: str) -> str:
             return data.decode().replace("\r\n", "\n").strip()
         problem = "is not a text file of at most 32 KiB"
     except (OSError, UnicodeDecodeError) as failure:
-        problem = f"cannot be read: {(getattr(failure, 'strerror', '') or 'it is no text').lower()}"
-    raise usage_error(f"the file {path} {problem}", "name a key or a certificate on this machine")
+        problem = f"cannot be read: {(getattr(failure, 'strerror', '') or 'it is not text').lower()}"
+    raise usage_error(f"the file {path} {problem}", "specify a key or certificate file on this machine")
 
 
 def _earlier_keys(place: Place) -> Keys | None:
@@ -214,9 +216,11 @@ def _earlier_keys(place: Place) -> Keys | None:
         place.repository
     ):
         what = (
-            "is no recovery sheet that you can read" if keys is None else "is the sheet of another repository"
+            "is not a readable recovery sheet"
+            if keys is None
+            else "is the recovery sheet of another repository"
         )
-        raise usage_error(f"{place.sheet} {what}, and stays as it is", "name a new file:  --sheet FILE")
+        raise usage_error(f"{place.sheet} {what}, and was not changed", "choose a new file:  --sheet FILE")
     return keys
 
 
@@ -224,8 +228,8 @@ def _refuse_copied_sheet(api: Api, sheet: Path, folders: set[str]) -> None:
     for folder in api.deployments.folders().items:
         if folder.name in folders and sheet.resolve().is_relative_to(folder.path):
             detail = (
-                f"{sheet} would be in the folder {folder.name}, and be copied with the backups that it"
-                " unlocks"
+                f"{sheet} would be inside the host folder {folder.name}, so it would be copied along with "
+                "the backups that it unlocks"
             )
             raise usage_error(detail, "write it elsewhere:  --sheet ~/recovery.txt")
 
@@ -242,4 +246,4 @@ def _write(sheet: Path, text: str) -> None:
         new.replace(sheet)
     except OSError as failure:
         detail = f"{sheet} cannot be written: {(failure.strerror or str(failure)).lower()}"
-        raise usage_error(detail, "name another file:  --sheet FILE") from None
+        raise usage_error(detail, "choose another file:  --sheet FILE") from None

@@ -85,7 +85,9 @@ def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
         return f"{request.app}/{service.name}"
     if item is None:
         detail = f"{request.app} has no service {name[:63]}; its services are {few([*services], 12)}"
-        raise usage_error(detail, "name one of these; for a service of a profile set COMPOSE_PROFILES")
+        raise usage_error(
+            detail, "specify one of these services; for a service in a profile, set COMPOSE_PROFILES"
+        )
     return ref
 
 
@@ -108,8 +110,8 @@ def _deploy_for(plan: deploying.Plan, service: SubmitRequest, needed: set[str]) 
     request = plan.requests[0]
     idle = tuple(one.name or "" for one in request.workloads if one.name not in needed)
     plan = dataclasses.replace(plan, requests=(replace(request, idle=idle),))
-    starts = f"starts only {few(sorted(needed), 5)}" if needed else "starts nothing"
-    plan.reporter.say(f"deploys {request.app} and {starts};  stratoswarm deploy  starts the rest")
+    starts = f"starting only {few(sorted(needed), 5)}" if needed else "starting no other service"
+    plan.reporter.say(f"deploying {request.app} and {starts}; to start the rest, run  stratoswarm deploy")
     followed = {service.name, *needed} if needed else set()  # the service says which tasks have to succeed
     changes = deploying.apply(plan).items
     deploying.until_running(plan, (one for one in changes if one.name.rpartition("/")[2] in followed))

@@ -65,7 +65,7 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     """
     if expected.change is Change.REMOVE:
         over = wait.is_over(item)
-        return ChangeStatus("has ended" if over else "is ending", End.THROUGH if over else None)
+        return ChangeStatus("has stopped" if over else "is stopping", End.THROUGH if over else None)
     if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED}:
         return ChangeStatus("was stopped by a user", End.FAILED)
     if item.version > expected.version:
@@ -152,7 +152,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         return unstarted
     serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
     if item.version != expected.version:
-        serves = f"version {item.version} {'is still running' if item.running else 'does not run either'}"
+        serves = f"version {item.version} {'is still running' if item.running else 'is not running either'}"
         serves += f" (image {item.spec.image})" if item.spec.image else ""
         culprit = item.update and cause_of(item.update).other
         look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
@@ -198,7 +198,7 @@ def _for_down_node(item: WorkloadView) -> str:
 
 def why_waiting(update: UpdateView) -> str:
     """Return what an update waits for."""
-    return f"version {update.version} waits: {update.why}"
+    return f"version {update.version} is waiting: {update.why}"
 
 
 def why_taken_back(name: str, update: UpdateView) -> str:
@@ -223,7 +223,7 @@ def _waits_for_window(expected: ChangeView, item: WorkloadView, update: UpdateVi
     """Return the status of the previous version, which goes on; nobody has to wait for the new one."""
     status = _replicas(expected, item)
     if item.leaving:
-        return ChangeStatus(f"{len(item.leaving)} replicas are yet to move")
+        return ChangeStatus(f"{len(item.leaving)} replicas still have to move")
     if status.end is not End.THROUGH:
         return status
     return ChangeStatus(f"{in_window(update)}; version {update.good} keeps running", End.THROUGH)
@@ -272,7 +272,11 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
     runs = f"version {update.version} runs on {update.updated} of {update.wanted} replicas"
     if update.obstacle is None:
-        watched = " and is watched there first" if update.phase is Phase.CANARY else ""
+        watched = (
+            " and is being tested there before the other replicas are updated"
+            if update.phase is Phase.CANARY
+            else ""
+        )
         kind = cause_of(item).kind
         is_silent = kind == CauseKind.NOT_LISTENING
         waits = _because(item.reason) if is_silent or item.state is not WorkloadState.RUNNING else ""
@@ -281,7 +285,7 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
             revert = f"stratoswarm rollback {item.name}  rolls it back now"
             has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
             slow = "migrating data" if has_data else "starting slowly"
-            waits += f"; it may be {slow} and has until its deadline;  {revert}"
+            waits += f"; the service may be {slow}, and has until the update deadline;  {revert}"
         return ChangeStatus(f"{runs}{watched}{waits}")
     if update.obstacle is Obstacle.IMAGE:
         return ChangeStatus(f"{runs}: {update.why}")
@@ -291,13 +295,13 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     ):
         said = f"{runs}, and the others follow when their nodes are back: {update.why}"
         return ChangeStatus(said, End.THROUGH, patience_s)
-    return ChangeStatus(f"{runs} and waits: {update.why}", End.WAITS, patience_s)
+    return ChangeStatus(f"{runs} and is waiting: {update.why}", End.WAITS, patience_s)
 
 
 def _tasks(item: WorkloadView) -> ChangeStatus:
     """Return the status of tasks; once they began, nobody has to wait for their end."""
     if item.state is WorkloadState.FAILED:
-        return ChangeStatus(item.reason or "it failed", End.FAILED)
+        return ChangeStatus(item.reason or "the task failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
         return ChangeStatus("is done", End.THROUGH)
     if item.state is WorkloadState.RUNNING:
@@ -308,11 +312,11 @@ def _tasks(item: WorkloadView) -> ChangeStatus:
 def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     """Return the status of replicas, which is through when all run and are healthy."""
     if item.state is WorkloadState.FAILED:
-        return ChangeStatus(item.reason or "it failed", End.FAILED)
+        return ChangeStatus(item.reason or "the workload failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
         is_server = item.wanted and keeps_running(item.spec) and served_ports(item.spec)
         said = (
-            "has exited with code 0, so nothing answers on its ports"
+            "has exited with code 0, so nothing is listening on its ports"
             if is_server
             else "has completed successfully"
         )
@@ -358,7 +362,7 @@ def _crashing(item: WorkloadView, *, told_new: bool) -> str:
     crashing = next((replica for replica in suspects if replica.restarts >= _MOST_RESTARTS), None)
     if crashing is None:
         return ""
-    return f"replica {crashing.replica} on {crashing.node}: {crashing.reason or 'it does not go on running'}"
+    return f"replica {crashing.replica} on {crashing.node}: {crashing.reason or 'the replica keeps exiting'}"
 
 
 def _where(item: WorkloadView, healthy: list[AssignmentView]) -> str:
@@ -372,12 +376,14 @@ def _waits(item: WorkloadView) -> ChangeStatus | None:
         return None
     if item.waits_for is WaitsFor.ROOM:
         then = f"{item.reason}{wait.remedy_of(item)}"
-        return ChangeStatus(f"waits for free resources, and then starts automatically: {then}", End.THROUGH)
+        return ChangeStatus(
+            f"is waiting for free resources, and will then start automatically: {then}", End.THROUGH
+        )
     if item.waits_for is WaitsFor.NODE:
-        said = f"waits for a node that is offline: {item.reason}"
+        said = f"is waiting for a node that is offline: {item.reason}"
         is_lost = any(one.node_state is NodeState.DOWN for one in item.assignments)
         return ChangeStatus(said, End.HOMELESS, _PATIENCE_S[Obstacle.AWAY]) if is_lost else ChangeStatus(said)
-    return ChangeStatus(f"fits no node: {item.reason}", End.HOMELESS)
+    return ChangeStatus(f"cannot be placed on any node: {item.reason}", End.HOMELESS)
 
 
 def _because(reason: str) -> str:

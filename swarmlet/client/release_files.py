@@ -53,7 +53,7 @@ def _unpack(path: Path, folder: Path) -> None:
                         shutil.copyfileobj(source, target)
     except (tarfile.TarError, EOFError, zlib.error):
         raise error(
-            Code.NO_RELEASE, path=str(path), detail="it is not an archive, or it is cut off"
+            Code.NO_RELEASE, path=str(path), detail="the file is not an archive, or is truncated"
         ) from None
     except OSError as fault:
         raise error(Code.NO_RELEASE, path=str(path), detail=(fault.strerror or str(fault)).lower()) from None
@@ -65,7 +65,11 @@ def _checked(folder: Path, shown: Path) -> list[ProgramFile]:
     programs = list({(file.release.program, file.release.processor): file for file in files}.values())
     for name in (PROGRAM, "swarmlet"):
         if all(file.release.program != name for file in programs):
-            raise error(Code.NO_RELEASE, path=str(shown), detail=f"it has no {name}-PROCESSOR with its .sig")
+            raise error(
+                Code.NO_RELEASE,
+                path=str(shown),
+                detail=f"it does not contain the program {name}-PROCESSOR and its .sig file",
+            )
     versions = sorted({file.release.version for file in programs})
     if len(versions) > 1:
         raise error(

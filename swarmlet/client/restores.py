@@ -87,8 +87,8 @@ def _by_coordinator(
 ) -> Restored | None:
     """Restore from node to node; return ``None`` if the backup has to come through this machine."""
     if "/" in request.folder:
-        hint = "swarmlet share  on the node lists the names of its folders"
-        raise usage_error("--folder needs the name of a shared folder, not a path", hint)
+        hint = "to list the names of the host folders, run  swarmlet share  on the node"
+        raise usage_error("--folder needs the name of a host folder, not a path", hint)
     if _is_older(api):
         return None
     try:
@@ -111,17 +111,17 @@ def _opened(path: str, reporter: Reporter) -> Iterator[tuple[str, Archive]]:
         if path == "-" or Path(path).is_fifo():
             raise usage_error(
                 "a backup cannot be read from standard input: it needs a file",
-                "save the backup to a file, and name that file",
+                "save the backup to a file, and specify that file",
             )
         with Path(path).open("rb") as file:
-            yield path, check_archive(file, path, transfers.Progress("checks the backup", reporter))
+            yield path, check_archive(file, path, transfers.Progress("checking the backup", reporter))
     except OSError as failure:
         detail = f"the file {path} cannot be read: {(failure.strerror or str(failure)).lower()}"
-        hint = "name a file that  stratoswarm volume backup  wrote"
+        hint = "specify a file that was written by  stratoswarm volume backup"
         if isinstance(failure, FileNotFoundError | PermissionError):
             hint += (
-                ";  for a backup in a shared folder, run  stratoswarm volume restore"
-                f" {shlex.quote(Path(path).name)} --folder NAME"
+                ";  for a backup in a host folder, run  stratoswarm volume restore "
+                f"{shlex.quote(Path(path).name)} --folder NAME"
             )
         raise usage_error(detail, hint) from None
 

@@ -36,8 +36,8 @@ def unreplaced(command: Sequence[str], env: Container[str]) -> str:
         return ""
     line = " ".join(_quoted(word) for word in command)
     return (
-        f"no shell reads its command, so {variable} stays as it is written;"
-        f" for its value write  sh -c {shlex.quote(f'exec {line}')}"
+        f"the command does not run in a shell, so {variable} is not expanded; to expand it, write  sh -c "
+        f"{shlex.quote(f'exec {line}')}"
     )
 
 

@@ -74,7 +74,7 @@ def converse(connect: Callable[[], Joined], reporter: Reporter, work: Callable[[
             if failure.code not in AWAY | INTERRUPTED or time.monotonic() >= until:
                 raise
             if not is_announced:
-                reporter.say(f"{failure.what}; the transfer continues as soon as it can")
+                reporter.say(f"{failure.what}; the transfer will resume automatically")
             is_announced = True
         time.sleep(_RETRY_S)
 
@@ -122,9 +122,7 @@ def until_ended(
     try:
         ended = wait_until(fetch, lambda now: now.ended, timeout_s=limit_s, late=late, say=reporter.say)
     except KeyboardInterrupt:
-        reporter.say(
-            f"{job.name} {'is cancelled' if _cancel(api, last) else 'goes on without being watched'}"
-        )
+        reporter.say(f"{job.name} {'was cancelled' if _cancel(api, last) else 'continues in the background'}")
         raise
     for warning in ended.warnings:
         reporter.warn(warning)
@@ -143,7 +141,8 @@ def warn_of_folders(items: Iterable[WorkloadView], reporter: Reporter) -> None:
     for item in items:
         if paths := [one.host_path for one in item.spec.folders or () if one.host_path and not one.read_only]:
             reporter.warn(
-                f"{few(paths, 3)} is not copied: on another node, {item.name} uses the folder there"
+                f"host folders are not moved ({few(paths, 3)}): on another node, {item.name} uses that "
+                "node's folder"
             )
 
 

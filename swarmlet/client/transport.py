@@ -189,9 +189,12 @@ class Transport:
             connection.close()
 
     def _hung_up(self, failure: Exception) -> SwarmletError:
-        why = str(failure) or "no answer in time"
+        why = str(failure) or "no response in time"
         return error(
-            Code.COORDINATOR_NOT_RUNNING, path=self.way.shown, detail=f"it hung up ({why})", hung_up=why
+            Code.COORDINATOR_NOT_RUNNING,
+            path=self.way.shown,
+            detail=f"the connection was closed ({why})",
+            hung_up=why,
         )
 
     def _elected(self, send: Callable[[], T], *, again: bool = True) -> T:
@@ -297,8 +300,8 @@ def _refusing_wrong_arguments(method: Callable[..., T]) -> Callable[..., T]:
         except (TypeError, UnicodeEncodeError) as failure:
             group = type(args[0]).__name__.removesuffix("Routes").lower()
             title = f"api.{group}.{method.__name__}"
-            detail = f"{title} cannot take these arguments: {failure}"
-            raise usage_error(detail, f"help(swarm.{title}) lists them") from failure
+            detail = f"{title} does not accept these arguments: {failure}"
+            raise usage_error(detail, f"help(swarm.{title}) lists the arguments") from failure
 
     return call
 
@@ -333,7 +336,7 @@ def riding(
                 if failure.code not in AWAY or time.monotonic() >= until:
                     raise
             if say is not None and not is_announced:
-                say("the coordinator does not answer; waiting for it to come back")
+                say("the coordinator is not responding; waiting for it to come back")
                 is_announced = True
             time.sleep(_PAUSE_S)
 
@@ -379,7 +382,7 @@ def part(text: str) -> str:
         SwarmletError: ``SWL-400`` for an empty text, which would make another path.
     """
     if not text:
-        raise usage_error("the name or id is empty", "give a name, an id or its beginning")
+        raise usage_error("the name or id is empty", "specify a name, an ID, or a prefix of one")
     # No name is so long: its beginning alone is as unknown, and fits into the first line of a request.
     return _quoted(text[:_LONGEST_REFERENCE])
 
@@ -408,7 +411,7 @@ def _decode(kind: type[T], body: bytes) -> T:
         return decoding.from_json(body, kind)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error(
-            Code.INTERNAL, detail=f"the coordinator's answer is not as expected ({failure})"
+            Code.INTERNAL, detail=f"unexpected response from the coordinator ({failure})"
         ) from failure
 
 
@@ -416,13 +419,16 @@ def _refusal(body: bytes) -> SwarmletError:
     try:
         refusal = decoding.from_json(body, ErrorView).error
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        return error(Code.INTERNAL, detail="the coordinator refused without a reason")
+        return error(Code.INTERNAL, detail="the coordinator refused the request without giving a reason")
     if refusal.code not in CATALOGUE:
         return error(Code.INTERNAL, detail=f"{refusal.code}: {refusal.what}")
     from swarmlet.model.old_reasons import lacks_field  # noqa: PLC0415 - only after a refusal
 
     if refusal.code == Code.REQUEST_REFUSED and lacks_field(refusal.what):
         # Commands send only fields of their own version.
-        hint = "update the coordinator first (docs/operate/upgrade.md), or leave out what needs that field"
+        hint = (
+            "update the coordinator first (docs/operate/upgrade.md), or remove the setting that needs that "
+            "field"
+        )
         return error(refusal.code, **{**refusal.fields, "hint": hint})
     return error(refusal.code, **refusal.fields)

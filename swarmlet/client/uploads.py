@@ -181,13 +181,13 @@ def _refuse_unexecutable(program: str, uploads: Sequence[Local]) -> None:
 def _program(local: Local) -> tuple[str, ...]:
     if local.request.executable:
         return (f"./{local.request.path}",)
-    what = "a folder" if local.request.unpack else "no program, as it is not executable"
+    what = "a folder" if local.request.unpack else "not an executable program"
     named = f"stratoswarm run --source {shlex.quote(local.name)} --"
     hint = f"{named} ./start.sh"
     if not local.request.unpack:
         file = shlex.quote(local.request.path)
         mend = portable.how_to_make_executable(shlex.quote(local.name))
-        hint = f"{mend}, or say what runs it:  {named} sh {file}"
+        hint = f"{mend}, or specify an interpreter:  {named} sh {file}"
     raise usage_error(f"{local.name} is {what}, and no command was given to run", hint)
 
 
@@ -324,10 +324,10 @@ def _from(local: Local, offset: int, count: int) -> Iterator[bytes]:
         if not count:
             return
     if count:
-        detail = f"{local.name} changed while it was read"
+        detail = f"{local.name} changed while it was being read"
         raise usage_error(detail, "run the same command again")
 
 
 def _unreadable(path: Path, failure: OSError) -> SwarmletError:
     detail = f"{failure.filename or path}: {(failure.strerror or str(failure)).lower()}"
-    return usage_error(detail, "name a file or a folder that can be read")
+    return usage_error(detail, "specify a readable file or folder")

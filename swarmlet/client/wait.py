@@ -42,7 +42,10 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadVi
             say=reporter.say,
         )
     except Exception:
-        reporter.say(f"the cluster accepted {item.name}, which continues: stratoswarm inspect {item.name}")
+        reporter.say(
+            f"the cluster accepted {item.name}, which continues in the background; to check on it: "
+            f"stratoswarm inspect {item.name}"
+        )
         raise
     if item.state is not WorkloadState.PENDING:
         when = f"; {item.reason}" if item.state is WorkloadState.SCHEDULED and item.reason else ""
@@ -159,7 +162,7 @@ def delay_reporter(api: Api, reporter: Reporter) -> Callable[[WorkloadView], Wor
         if item.state is WorkloadState.STARTING and item.reason and not reported:
             reported.append(item.reason)
             has_run = any(replica.exit_code is not None for replica in item.assignments)
-            reporter.say(f"{item.name} {'has ended' if has_run else 'is starting'}: {item.reason}")
+            reporter.say(f"{item.name} {'has exited' if has_run else 'is starting'}: {item.reason}")
         advise(item)
         return item
 
@@ -188,8 +191,8 @@ def push_adviser(api: Api, reporter: Reporter) -> Callable[[WorkloadView], None]
         if has_image(image):
             step = f"stratoswarm image push {image}, then start {item.name} again"
             if api.users.me().scope:
-                step = f"put it into a registry, or ask an administrator for  {step}"
-            reporter.say(f"this machine has {image}; next: {step}")
+                step = f"push the image to a registry, or ask an administrator to run  {step}"
+            reporter.say(f"the image {image} exists on this machine; next: {step}")
 
     return advise
 
@@ -211,8 +214,11 @@ def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
 
 
 def _waiting(item: WorkloadView) -> str:
-    missing = "a node that is offline" if item.waits_for is WaitsFor.NODE else "room"
-    return f"{item.name} waits for {missing} and then starts automatically: {item.reason}{remedy_of(item)}"
+    missing = "a node that is offline" if item.waits_for is WaitsFor.NODE else "free resources"
+    return (
+        f"{item.name} is waiting for {missing} and will then start automatically: "
+        f"{item.reason}{remedy_of(item)}"
+    )
 
 
 def remedy_of(item: WorkloadView) -> str:

@@ -101,7 +101,7 @@ class Workload:
         if code:
             failure = subprocess.CalledProcessError(code, self.view.spec.command or self.name, stdout, stderr)
             if end := "\n".join(stderr[-_NOTED_CHARACTERS:].splitlines()[-_NOTED_LINES:]):
-                failure.add_note(f"the end of its standard error:\n{end}")
+                failure.add_note(f"the last lines of the workload's standard error:\n{end}")
             raise failure
         if remark := next((line for line in lines if line.is_gap), None):
             raise error(Code.OUTPUT_INCOMPLETE, workload=self.name, detail=remark.text.decode())
@@ -209,10 +209,13 @@ class Workload:
         except SwarmletError as refusal:
             if refusal.code != Code.NOT_GRANTED or self.view.spec.mode is not Mode.BATCH:
                 raise
-            hint = f"name it in  outputs=[{path!r}],  which needs no such right;  or  {refusal.next}"
+            hint = (
+                f"list the file in  outputs=[{path!r}],  which does not need this permission;  or  "
+                f"{refusal.next}"
+            )
             raise error(refusal.code, **{**refusal.fields, "instead": hint}) from None
         for link in remarks.links:
-            self._reporter.warn(f"{link}, which was not copied along")
+            self._reporter.warn(f"{link}, which was not copied")
         remote.refuse_incomplete(remarks.left_out)
 
     @checked

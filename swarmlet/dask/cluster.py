@@ -117,9 +117,9 @@ class SwarmCluster(Cluster):
         It returns before new workers have connected. Workers that go hand their data to the others.
         """
         if isinstance(n, bool) or not isinstance(n, int) or n < 0:
-            raise usage_error(f"SwarmCluster cannot have {n!r} workers", "give a whole number, 0 or more")
+            raise usage_error(f"SwarmCluster cannot have {n!r} workers", "pass a whole number, 0 or more")
         if self.status != Status.running:
-            raise not_started("this SwarmCluster is closed", "start a new one")
+            raise not_started("this SwarmCluster is closed", "create a new SwarmCluster")
         try:
             for_memory = math.ceil(parse_bytes(memory or 0) / self._settings.memory)
         except (ValueError, AttributeError):
@@ -131,7 +131,9 @@ class SwarmCluster(Cluster):
         most = max(minimum, self._room) if maximum is None else maximum
         if not 0 <= minimum <= most:
             detail = f"SwarmCluster cannot adapt between {minimum} and {most} workers"
-            raise usage_error(detail, "give a minimum of 0 or more, and a maximum that is not below it")
+            raise usage_error(
+                detail, "pass a minimum of 0 or more, and a maximum that is at least the minimum"
+            )
         return super().adapt(*args, minimum=minimum, maximum=most, **options)
 
     async def scale_down(self, workers: Iterable[str]) -> None:
@@ -198,7 +200,7 @@ class SwarmCluster(Cluster):
         if time.monotonic() > until:
             view = awaited[0].lease.view
             state = f"{view.state} ({view.reason})" if view.reason else view.state
-            hint = view.remedy or "give it a longer timeout="
+            hint = view.remedy or "use a longer timeout="
             raise not_started(f"{view.name} has not connected after {timeout_s:g} s: it is {state}", hint)
 
     async def _close(self) -> None:

@@ -11,7 +11,7 @@ from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Resources
 
-_MORE_MEMORY: Final = 'give workers more, as in memory="{megabytes}m", or use smaller chunks'
+_MORE_MEMORY: Final = 'give the workers more memory, as in memory="{megabytes}m", or use smaller chunks'
 
 
 class Trouble(NamedTuple):
@@ -34,15 +34,15 @@ def no_room(asked: Resources) -> SwarmletError:
     """Return the error for workers that are larger than every node."""
     amounts = ((asked.memory_mb, "MB of memory"), (asked.cpu, "cores"), (asked.gpus, "GPUs"))
     words = " and ".join(f"{amount:.10g} {unit}" for amount, unit in amounts if amount)
-    hint = 'ask for less, as in memory="500m";  stratoswarm nodes ls -o wide  shows the nodes'
-    return not_started(f"no node fits a worker with {words}", hint)
+    hint = 'request fewer resources, as in memory="500m";  stratoswarm nodes ls -o wide  shows the nodes'
+    return not_started(f"no node can run a worker with {words}", hint)
 
 
 def firewall_hint(ports: range) -> str:
     """Return the next step for published ports that a machine cannot reach."""
     return (
-        f"open the TCP ports {min(ports)} to {max(ports)} of the coordinator in its firewall,"
-        " or name open ones with ports=range(FIRST, END)"
+        f"open TCP ports {min(ports)} to {max(ports)} in the coordinator's firewall, or specify open ports "
+        "with ports=range(FIRST, END)"
     )
 
 
@@ -50,7 +50,7 @@ def trouble_of(view: WorkloadView, ports: range) -> Trouble | None:
     """Return why a workload does not run; ``None`` while it runs or starts."""
     if view.state is WorkloadState.PENDING and view.reason:
         hint = view.remedy or f"stratoswarm why {view.name}"
-        return Trouble(f"{view.name} waits for a node: {view.reason}", hint, is_waiting=True)
+        return Trouble(f"{view.name} is waiting for a node: {view.reason}", hint, is_waiting=True)
     replica = view.assignments[0] if view.assignments else None
     if replica is None or not replica.exit_code or view.running:
         is_over = view.state in {*FINISHED, WorkloadState.STOPPING}
@@ -62,4 +62,4 @@ def trouble_of(view: WorkloadView, ports: range) -> Trouble | None:
     if limit and (replica.exit_code == OUT_OF_MEMORY or cause_of(replica).kind == CauseKind.OUT_OF_MEMORY):
         hint = _MORE_MEMORY.format(megabytes=max(2 * limit, 500))
         return Trouble(f"{subject} ran out of memory at its limit of {limit} MB", hint)
-    return Trouble(f"{subject} has ended: {replica.reason}", f"stratoswarm logs {view.name}")
+    return Trouble(f"{subject} has exited: {replica.reason}", f"stratoswarm logs {view.name}")

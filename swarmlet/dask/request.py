@@ -76,16 +76,17 @@ def worker_request(
     for name in sorted(_MEANT.keys() & fields.keys()):
         raise usage_error(f"SwarmCluster has no argument {name}", f"did you mean {_MEANT[name]}?")
     if reserved := sorted(_RESERVED & fields.keys()):
-        raise usage_error(f"SwarmCluster sets {', '.join(reserved)} by itself", "leave that argument out")
+        raise usage_error(f"SwarmCluster sets {', '.join(reserved)} automatically", "remove that argument")
     if scope := api.users.me().scope:
-        detail = f"it needs published ports, and a user who is limited to {scope} may publish none"
+        detail = f"Dask needs published ports, but a user who is restricted to {scope} cannot publish ports"
         raise not_started(
             detail, "ask for access to the whole cluster, or use Swarm.map, which needs no port"
         )
     request = python_request(api, [PROGRAM], fields, reporter)
     if (request.resources.memory_mb or 0) < _LEAST_MB:
         raise usage_error(
-            f"Dask itself needs {_LEAST_MB} MB in each worker", 'give more, as in memory="500m"'
+            f"Dask itself needs {_LEAST_MB} MB in each worker",
+            'give the workers more memory, as in memory="500m"',
         )
     nodes = api.deployments.interpreters(request).items
     if nodes and not any(group.room for group in nodes):

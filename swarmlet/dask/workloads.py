@@ -53,7 +53,7 @@ class DaskWorkload:
         if lease.failure is not None:
             self._current = Trouble(f"{self.name} is lost: {lease.failure.what}", lease.failure.next)
         elif lease.has_lapsed and lease.is_over:
-            detail = f"the cluster stopped {self.name} while this program was asleep or cut off"
+            detail = f"the cluster stopped {self.name} while this program was suspended or disconnected"
             self._current = Trouble(detail, "start a new SwarmCluster")
         else:
             self._current = trouble_of(lease.view, self._ports)
@@ -115,7 +115,7 @@ class DaskWorkloads:
         """
         with self._lock:
             if self._is_closed:
-                raise not_started("this SwarmCluster is closed", "start a new one")
+                raise not_started("this SwarmCluster is closed", "create a new SwarmCluster")
             for port in random.sample(self._ports, min(len(self._ports), _TRIES)):
                 if workload := self._submit(role, request, port):
                     self._running.add(workload)
@@ -124,7 +124,11 @@ class DaskWorkloads:
         detail = (
             f"the coordinator has no free port from {min(self._ports)} to {max(self._ports)} for a {role}"
         )
-        raise not_started(detail, "name more with ports=range(FIRST, END): one for each worker, and one more")
+        raise not_started(
+            detail,
+            "specify a larger range with ports=range(FIRST, END): one port for each worker, and one for the "
+            "scheduler",
+        )
 
     def _submit(self, role: str, request: SubmitRequest, port: int) -> DaskWorkload | None:
         """Submit a workload; return ``None`` if another workload or program has the port."""

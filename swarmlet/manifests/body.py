@@ -25,7 +25,9 @@ from swarmlet.model.spec import SET_BY_COORDINATOR
 #: Most characters of a value in a refusal, and most faults in it.
 _SHOWN: Final = 40
 _FAULTS: Final = 5
-_HINT: Final = "change that and ask again; docs/reference/api.md lists what every field takes"
+_HINT: Final = (
+    "correct the request and send it again; docs/reference/api.md lists the valid values of every field"
+)
 
 
 def read(kind: type[msgspec.Struct], raw: bytes) -> Any:
@@ -39,7 +41,7 @@ def read(kind: type[msgspec.Struct], raw: bytes) -> Any:
         decoding.from_json(raw, limited(kind))
         return decoding.from_json(raw, kind)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as fault:
-        detail = _first_faults(kind, raw) or f"its body is not as expected: {fault}"
+        detail = _first_faults(kind, raw) or f"the request body is invalid: {fault}"
         raise invalid_request(detail, _HINT) from None
 
 
@@ -113,14 +115,14 @@ class InvalidField(NamedTuple):
 
 def faults(kind: type[msgspec.Struct], value: Any) -> Iterator[InvalidField]:
     """Yield the faults of a decoded body, up to the most that are looked at."""
-    return islice(_check(limited(kind), value, "its body", "", ()), MOST_FAULTS)
+    return islice(_check(limited(kind), value, "the request body", "", ()), MOST_FAULTS)
 
 
 def _first_faults(kind: type[msgspec.Struct], raw: bytes) -> str:
     try:
         listed = [fault.text for fault in faults(kind, msgspec.json.decode(raw))]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as fault:
-        return f"its body is not JSON that can be read ({fault})"
+        return f"the request body is not valid JSON ({fault})"
     at_least = "at least " if len(listed) == MOST_FAULTS else ""
     more = [f"and {at_least}{len(listed) - _FAULTS} more"] if len(listed) > _FAULTS else []
     return "; ".join(listed[:_FAULTS] + more)
@@ -147,11 +149,11 @@ def _check_parts(
     """Yield the faults of the values in a list, a map or a structure."""
     if isinstance(value, list) and get_origin(kind) is tuple:
         for number, item in enumerate(value):
-            yield from _check(get_args(kind)[0], item, f"{name}, number {number + 1}", flag, (*path, number))
+            yield from _check(get_args(kind)[0], item, f"{name}, entry {number + 1}", flag, (*path, number))
     elif isinstance(value, dict) and get_origin(kind) is dict:
         key_kind, item_kind = get_args(kind)
         for key, item in value.items():
-            yield from _check(key_kind, key, f"{name}, a name", flag, (*path, key))
+            yield from _check(key_kind, key, f"{name}, a key", flag, (*path, key))
             yield from _check(item_kind, item, f"{name}, the value of {_show(key)}", flag, (*path, key))
     elif isinstance(value, dict) and isinstance(kind, type) and issubclass(kind, msgspec.Struct):
         yield from _check_fields(kind, value, f"{name}." if path else "", path)
@@ -166,21 +168,21 @@ def _check_fields(
             yield from _check(known[key].type, item, prefix + key, "", (*path, key))
         else:
             yield InvalidField(
-                (*path, key), f"there is no field {_show(key)}: it may have {', '.join(known)}"
+                (*path, key), f"there is no field {_show(key)}: the valid fields are {', '.join(known)}"
             )
     for key in [key for key, field in known.items() if field.required and key not in value]:
         takes = _accepted(*core_of(known[key].type))
-        text = f"{prefix}{key} is missing: it may be {takes}"
+        text = f"{prefix}{key} is missing: it must be {takes}"
         yield InvalidField((*path, key), text, takes, is_missing=True)
 
 
 def _description(value: Any, rules: Mapping[str, Any]) -> str:
     """Return the first words of a fault, up to the accepted values."""
     if isinstance(value, list | dict) and "max_length" in rules:
-        return f"has {len(value)} entries: it may have"
+        return f"has {len(value)} entries: it must have"
     if rules.get("private") and isinstance(value, str):
-        return f"has {len(value)} characters: it may be"
-    return f"is {_show(value)}: it may be"
+        return f"has {len(value)} characters: it must be"
+    return f"is {_show(value)}: it must be"
 
 
 def _show(value: Any) -> str:
@@ -208,7 +210,7 @@ def _accepted(kind: Any, rules: Mapping[str, Any]) -> str:  # noqa: PLR0911 - on
         bounds = f" from {rules['ge']} to {rules['le']}" if {"ge", "le"} <= rules.keys() else ""
         return f"a {'whole ' if kind is int else ''}number{bounds}"
     if kind is str:
-        return f"text of at most {rules['max_length']} characters" if "max_length" in rules else "text"
+        return f"a string of at most {rules['max_length']} characters" if "max_length" in rules else "text"
     if get_origin(kind) in {tuple, dict}:
         least = f"{rules['min_length']} to" if "min_length" in rules else "at most"
         return f"{least} {rules['max_length']} entries"
@@ -233,5 +235,5 @@ def _accepted_with_entries(kind: Any, rules: Mapping[str, Any]) -> str:
     takes = _accepted(kind, rules)
     entries = [_accepted(*core_of(part)) for part in get_args(kind) if part is not ...]
     if get_origin(kind) is dict:
-        return f"{takes}, each name {entries[0]}, each value {entries[1]}"
+        return f"{takes}, each key {entries[0]}, each value {entries[1]}"
     return f"{takes}, each {entries[0]}" if entries else takes

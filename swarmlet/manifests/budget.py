@@ -23,8 +23,8 @@ MOST_DEPTH: Final = 50
 #: Most faults that are looked at for one request or object.
 MOST_FAULTS: Final = 100
 
-_REPEATED: Final = "with all that aliases, variables and references repeat, the input has more than"
-_ADVICE: Final = "repeat less, or deploy it in parts (docs/reference/limits.md)"
+_REPEATED: Final = "after expanding aliases, variables and references, the input has more than"
+_ADVICE: Final = "use fewer of them, or deploy the input in parts (docs/reference/limits.md)"
 
 
 class TooLargeError(Exception):
@@ -71,7 +71,7 @@ class Budget:
         """
         if size > MOST_TEXT:
             raise TooLargeError(
-                f"with its variables filled in, a string has more than {MOST_TEXT >> 20} MiB: put large data"
-                " into a file (docs/reference/limits.md)"
+                f"a string is larger than {MOST_TEXT >> 20} MiB after its variables are substituted: put "
+                "large data into a file (docs/reference/limits.md)"
             )
         self.spend(size=size)

@@ -69,14 +69,18 @@ def contradictions(request: SubmitRequest) -> Iterator[FieldFault]:
 
 
 def _host_access(request: SubmitRequest) -> Iterator[FieldFault]:
-    options, hint = request.container, "leave one of them out"
+    options, hint = request.container, "remove one of them"
     if options and options.host and request.isolation is Isolation.STRICT:
-        yield FieldFault("container.host", "it asks for access to its host, and isolation is strict", hint)
+        yield FieldFault("container.host", "host access cannot be combined with isolation: strict", hint)
     if options and options.file_capabilities and (not options.net_admin or options.never_root):
-        detail = "container.file_capabilities needs net_admin, and does not go with never_root"
-        yield FieldFault("container.file_capabilities", detail, "leave it out")
+        detail = "container.file_capabilities requires net_admin, and cannot be combined with never_root"
+        yield FieldFault("container.file_capabilities", detail, "remove it")
     if options and options.file_capabilities and request.isolation is Isolation.STRICT:
-        yield FieldFault("container.file_capabilities", "it gains privileges, and isolation is strict", hint)
+        yield FieldFault(
+            "container.file_capabilities",
+            "file capabilities grant privileges, so they cannot be combined with isolation: strict",
+            hint,
+        )
 
 
 def _backup(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -84,16 +88,22 @@ def _backup(request: SubmitRequest) -> Iterator[FieldFault]:
     if not policy:
         return
     if policy.command and not policy.command[0].strip():
-        yield FieldFault("backup.command", "backup.command begins with an empty word", "name a program")
+        yield FieldFault(
+            "backup.command",
+            "backup.command begins with an empty word",
+            "start the command with a program name",
+        )
     if not policy.schedule:
         for name in ("folder", "node", "timezone", "keep"):
             if getattr(policy, name) != getattr(BackupPolicy(), name):
-                detail = f"backup.{name} is for backups at set times, and backup.schedule is missing"
+                detail = f"backup.{name} applies only to scheduled backups, but backup.schedule is missing"
                 yield FieldFault(f"backup.{name}", detail, example)
                 break
         return
     if not policy.folder:
-        detail = "backup.schedule needs backup.folder, which a node shares with  swarmlet share"
+        detail = (
+            "backup.schedule requires backup.folder, a host folder that a node shares with  swarmlet share"
+        )
         yield FieldFault("backup.schedule", detail, example)
     try:
         read(policy.schedule)
@@ -107,12 +117,16 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.mode is Mode.DAEMON:
         yield FieldFault(
             "mode",
-            "mode is daemon, with a replica on every node, and together means one node",
+            "mode: daemon runs a replica on every node, so it cannot be combined with together, which uses "
+            "one node",
             "mode: service",
         )
     if request.isolation is Isolation.STRICT:
-        detail = "isolation is strict, and nothing in the network of its app could reach it"
-        yield FieldFault("isolation", detail, "leave isolation or together out")
+        detail = (
+            "isolation: strict cannot be combined with together, because the app's other workloads could not "
+            "reach this one"
+        )
+        yield FieldFault("isolation", detail, "remove isolation or together")
     if request.together.sidecar_of:
         yield from _sidecar(request, request.together)
 
@@ -120,37 +134,55 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
 def _names(request: SubmitRequest) -> Iterator[FieldFault]:
     for name in request.names or ():
         if re.match(UNREACHABLE_NAME, name):
-            yield FieldFault("names", f"{name} would never lead to this workload", "choose another name")
+            yield FieldFault(
+                "names", f"the name {name} cannot resolve to this workload", "choose another name"
+            )
     if request.names and request.isolation is Isolation.STRICT:
         yield FieldFault(
-            "names", "isolation is strict, and no other workload may reach it", "leave names out"
+            "names",
+            "names cannot be combined with isolation: strict, which blocks connections from other workloads",
+            "remove names",
         )
     if request.names and request.network is Network.NONE:
-        yield FieldFault("names", "network is none, and no other workload can reach it", "leave names out")
+        yield FieldFault(
+            "names",
+            "names cannot be combined with network: none, because other workloads cannot reach this one",
+            "remove names",
+        )
 
 
 def _proxy_protocol(request: SubmitRequest) -> Iterator[FieldFault]:
     if any(port.proxy_protocol and (port.is_udp or not port.publish) for port in request.ports):
-        detail = "ports.proxy_protocol is for published ports of TCP"
+        detail = "ports.proxy_protocol applies only to published TCP ports"
         yield FieldFault("ports", detail, "{port: 80, publish: 8080, proxy_protocol: true}")
 
 
 def _sidecar(request: SubmitRequest, together: Together) -> Iterator[FieldFault]:
     if together.sidecar_of == request.name:
-        yield FieldFault("together", "it is its own sidecar", "name another workload in sidecar_of")
+        yield FieldFault(
+            "together", "a workload cannot be its own sidecar", "set sidecar_of to another workload"
+        )
     if together.network_of:
-        detail = f"a sidecar has the network of {together.sidecar_of}, and network_of names one too"
-        yield FieldFault("together", detail, "leave network_of out")
+        detail = (
+            f"a sidecar always uses the network of {together.sidecar_of}, so it cannot also set network_of"
+        )
+        yield FieldFault("together", detail, "remove network_of")
     if request.mode not in {None, Mode.SERVICE}:
-        detail = f"mode is {request.mode}, and a sidecar runs as long as {together.sidecar_of} does"
+        detail = (
+            f"a sidecar cannot have mode: {request.mode}, because it runs as long as {together.sidecar_of} "
+            "does"
+        )
         yield FieldFault("mode", detail, "mode: service")
 
 
 def _devices(request: SubmitRequest) -> Iterator[FieldFault]:
     for device in request.devices if request.kind is not Kind.CONTAINER else ():
         if ":/" in device:
-            detail = f"devices (--device) has {device[:80]!r}, and a process finds a device at its own path"
-            yield FieldFault("devices", detail, "leave out what is behind the colon")
+            detail = (
+                f"devices (--device) has {device[:80]!r}, but only a container can map a device to another "
+                "path"
+            )
+            yield FieldFault("devices", detail, "remove the colon and the path after it")
 
 
 def _secret_files(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -164,19 +196,22 @@ def _wrong_secret_path(file: str, request: SubmitRequest) -> str:
     """Return why a secret cannot be at a path; empty when it can."""
     is_container, place = request.kind is Kind.CONTAINER, file.removeprefix(".")
     if file.startswith("/") and not is_container:
-        return "and a process finds its secrets in $SWARM_SECRETS, or in its own directory from ./"
+        return (
+            "but a process can get secrets only in $SWARM_SECRETS, or at a path in its directory that starts "
+            "with ./"
+        )
     if file.startswith(".") and is_container:
-        return "and a path in a container begins with /"
+        return "but a path in a container must begin with /"
     if {"", ".", ".."} & {*place.split("/")[1:]}:
-        return "which has an empty part, . or .."
+        return "which contains an empty component, . or .."
     others = [other.removeprefix(".") for other in request.secret_files or () if other != file]
     others += (from_root(volume.path) for volume in request.volumes)
     if taken := next((other for other in others if is_in(other, place)), None):
-        return f"and {taken[:80]!r} needs a directory there"
+        return f"but {taken[:80]!r} requires that path to be a directory"
     closed = [volume.path for volume in request.volumes if volume.read_only or not is_container]
     closed += (folder.path for folder in request.folders or ())
     if outer := next((path for path in closed if is_in(place, from_root(path))), None):
-        return f"and no file can be added to {outer[:80]!r}"
+        return f"but files cannot be added to {outer[:80]!r}"
     return ""
 
 
@@ -186,7 +221,7 @@ def _network(request: SubmitRequest) -> Iterator[FieldFault]:
         field = "ports" if request.ports else "health"
         yield FieldFault(
             "network",
-            f"network is none, so that nobody reaches {field}",
+            f"{field} cannot be combined with network: none, because nothing can connect to the workload",
             "health: {command: [...]}, and no ports",
         )
 
@@ -195,35 +230,41 @@ def _host_network(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.network is not Network.HOST:
         return
     if request.kind is not Kind.CONTAINER:
-        detail = f"network is host, and a {request.kind} has the network of its device anyway"
-        yield FieldFault("network", detail, "leave network out")
+        detail = f"network: host applies only to containers; a {request.kind} always uses its node's network"
+        yield FieldFault("network", detail, "remove network")
     elif request.isolation is Isolation.STRICT:
-        yield FieldFault("network", "network is host, and isolation is strict", "leave one of them out")
+        yield FieldFault(
+            "network", "network: host cannot be combined with isolation: strict", "remove one of them"
+        )
     elif any(port.host for port in request.ports):
         yield FieldFault(
-            "ports", "network is host: the program opens ports of its device itself", "no ports.host"
+            "ports",
+            "ports.host cannot be combined with network: host, where the program listens on the node's "
+            "ports directly",
+            "remove ports.host",
         )
     if request.container and request.container.sysctls:
-        detail = "network is host, and kernel settings need a container with its own network"
-        yield FieldFault("container.sysctls", detail, "leave sysctls out")
+        detail = (
+            "sysctls cannot be combined with network: host, because they need a container with its own "
+            "network"
+        )
+        yield FieldFault("container.sysctls", detail, "remove sysctls")
 
 
 def _schedule(request: SubmitRequest) -> Iterator[FieldFault]:
     example = "--schedule '30 4 * * *'"
     if request.schedule is None:
         if request.mode is Mode.CRON:
-            yield FieldFault("mode", "mode is cron, and no schedule says when to run", example)
+            yield FieldFault("mode", "mode: cron requires a schedule", example)
         elif request.overlap is not Overlap.SKIP:
-            yield FieldFault("overlap", "overlap (--overlap) is for a schedule, and there is none", example)
+            yield FieldFault("overlap", "overlap (--overlap) requires a schedule", example)
         elif request.timezone != "UTC" and not request.update.window:
-            yield FieldFault(
-                "timezone", "timezone (--timezone) is for a schedule, and there is none", example
-            )
+            yield FieldFault("timezone", "timezone (--timezone) requires a schedule", example)
         return
     if request.mode is not Mode.CRON:
         mode = "has no mode" if request.mode is None else f"is a {request.mode}"
         yield FieldFault(
-            "schedule", f"schedule (--schedule) is for mode: cron, and this {mode}", "mode: cron"
+            "schedule", f"schedule (--schedule) requires mode: cron, but this workload {mode}", "mode: cron"
         )
     try:
         read(request.schedule)
@@ -235,33 +276,43 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
     paths: set[str] = set()
     for file in request.files:
         if file.path.startswith("/") and request.kind is not Kind.CONTAINER:
-            detail = f"a process finds its files in its own directory, and {file.path[:80]!r} is not in that"
+            detail = (
+                f"files for a process must be inside its working directory, but {file.path[:80]!r} is an "
+                "absolute path"
+            )
             yield FieldFault(
-                "files", detail, f"leave the first / out:  {file.path[:80].lstrip('/') or 'app.conf'}"
+                "files", detail, f"remove the leading slash:  {file.path[:80].lstrip('/') or 'app.conf'}"
             )
             continue
         parts = file.path.split("/")
         of_all = file.unpack and file.path == "."
         if (not of_all and {"", ".", ".."} & {*parts}) or any(ord(letter) < 32 for letter in file.path):
             yield FieldFault(
-                "files", f"files has the path {file.path[:80]!r}: it may lead to a file below", "etc/app.conf"
+                "files",
+                f"files has the invalid path {file.path[:80]!r}: it must be a file path without empty "
+                "components, . or ..",
+                "etc/app.conf",
             )
-        hidden = [folder for folder in ("/tmp", "/run", *request.scratch) if is_in(f"/{file.path}", folder)]  # noqa: S108 - inside the container
+        hidden = [folder for folder in ("/tmp", "/run", *request.scratch) if is_in((f"/{file.path}"), folder)]  # noqa: S108 - inside the container
         is_on_disk = bool(hidden) and max(hidden, key=len) in disk_scratch(request)
         if hidden and not is_on_disk and request.kind is Kind.CONTAINER:
             yield FieldFault(
                 "files",
-                f"files has the path {file.path[:80]!r}: a container finds {hidden[0]} empty, in memory",
+                f"files has the path {file.path[:80]!r}, but {hidden[0]} is an empty in-memory folder in a "
+                "container",
                 "/etc/app.conf",
             )
         is_mountable = request.kind is Kind.CONTAINER and not of_all and bool(file.listing) == file.unpack
         if (file.access or file.listing) and not (file.access and is_mountable):
             detail = (
-                f"files mounts {file.path[:80]!r}: that takes a container, access, and for a folder listing"
+                f"files mounts {file.path[:80]!r}, which requires a container and the field access, and for "
+                "a folder also listing"
             )
-            yield FieldFault("files", detail, "leave access and listing out")
+            yield FieldFault("files", detail, "remove access and listing")
         if file.path in paths:
-            yield FieldFault("files", f"files has the path {file.path[:80]!r} twice", "name each once")
+            yield FieldFault(
+                "files", f"files has the path {file.path[:80]!r} twice", "list each path only once"
+            )
         paths.add(file.path)
 
 
@@ -269,13 +320,16 @@ def _scratch(request: SubmitRequest) -> Iterator[FieldFault]:
     if not request.container:
         return
     for path in sorted({*request.container.scratch_on_disk} - {*request.scratch}):
-        detail = f"scratch_on_disk has {path[:80]!r}, which is not a scratch directory"
+        detail = f"scratch_on_disk has {path[:80]!r}, which is not listed in scratch"
         yield FieldFault("container.scratch_on_disk", detail, f"scratch: [{path[:80]}]")
     for target, source in request.container.scratch_from.items():
         others = (from_root(path) for path in request.scratch if path != target)
         is_inside = ".." not in source.split("/") and any(is_in(source, path) for path in others)
         if not (request.before and target in request.scratch and is_inside):
-            detail = f"scratch_from of {target[:80]!r} needs steps, and a scratch directory on both sides"
+            detail = (
+                f"scratch_from of {target[:80]!r} requires steps in before, and its source and target must "
+                "both be scratch directories"
+            )
             yield FieldFault("container.scratch_from", detail, "add them to  before  and  scratch")
 
 
@@ -283,18 +337,21 @@ def _volumes(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from _scratch(request)
     if request.volumes and not request.name:
         yield FieldFault(
-            "volumes", "volumes need a name of the workload, by which a later one finds them", "--name db"
+            "volumes",
+            "a workload with volumes needs a name, so that later versions can find the volumes",
+            "--name db",
         )
     if request.volumes and request.update.order is Order.START_FIRST:
         yield FieldFault(
             "update.order",
-            "update.order is start-first, and a volume is never used by two copies at a time",
-            "leave update.order out",
+            "update.order: start-first cannot be combined with volumes, because two replicas cannot use a "
+            "volume at the same time",
+            "remove update.order",
         )
     # Containers can have a volume at several places.
     names = [volume.name for volume in request.volumes if request.kind is not Kind.CONTAINER]
     for name in sorted({entry for entry in names if names.count(entry) > 1}):
-        yield FieldFault("volumes", f"volumes has {name} twice", "name each once")
+        yield FieldFault("volumes", f"volumes has {name} twice", "list each volume only once")
     places = {
         from_root(file.path): f"files has {file.path[:80]!r}" for file in request.files if file.path != "."
     }
@@ -302,9 +359,12 @@ def _volumes(request: SubmitRequest) -> Iterator[FieldFault]:
     for folder in request.folders or ():
         place = from_root(folder.path)
         if place == "/" or {".", ".."} & {*place.split("/")} or place in places:
-            detail = f"the folder {folder.name} has the path {folder.path[:80]!r}: it needs one of its own"
+            detail = (
+                f"the host folder {folder.name} has the path {folder.path[:80]!r}, which is invalid or "
+                "already in use"
+            )
             yield FieldFault("folders", detail, f"/{folder.name}")
-        places[place] = f"the folder {folder.name} is there"
+        places[place] = f"the host folder {folder.name} is mounted at the same path"
     for volume in request.volumes:
         place = from_root(volume.path)
         if detail := _wrong_place(place, volume, request.kind):
@@ -314,27 +374,39 @@ def _volumes(request: SubmitRequest) -> Iterator[FieldFault]:
             if _collide(place, path, request, volume):
                 yield FieldFault(
                     "volumes",
-                    f"the volume {volume.name} is at {volume.path[:80]!r}, and {use}",
-                    "keep them apart",
+                    f"the volume {volume.name} is mounted at {volume.path[:80]!r}, but {use}",
+                    "use different paths",
                 )
-        places[place] = f"the volume {volume.name} is there"
+        places[place] = f"the volume {volume.name} is mounted at the same path"
 
 
 def _wrong_place(place: str, volume: Volume, kind: Kind) -> str:
     """Return why a volume cannot be at its path, or cannot be as it is in a workload of this kind."""
     if place == "/" or {".", ".."} & {*place.split("/")} or any(ord(letter) < 32 for letter in place):
-        return f"the volume {volume.name} has the path {volume.path[:80]!r}: it may be a folder"
+        return (
+            f"the volume {volume.name} has the invalid path {volume.path[:80]!r}: it must be a folder other "
+            "than /, without . or .."
+        )
     is_folder = volume.listing and volume.initial and volume.initial.unpack
     if (volume.listing or volume.earlier or volume.overwrite) and not is_folder:
-        return f"the volume {volume.name} follows a folder, and needs both initial and listing for that"
+        return (
+            f"the volume {volume.name} is kept in sync with a folder, which requires both initial and listing"
+        )
     if kind is Kind.CONTAINER:
         is_whole = not volume.file or (volume.initial and not volume.initial.unpack)
-        return "" if is_whole else f"the volume {volume.name} holds one file, and initial names none"
+        return (
+            ""
+            if is_whole
+            else f"the volume {volume.name} holds a single file, but initial does not specify a file"
+        )
     if place == "/tmp":  # noqa: S108 - in its own directory
-        return f"the volume {volume.name} is at tmp, which a process has for temporary files"
+        return f"the volume {volume.name} cannot be mounted at tmp, which a process uses for temporary files"
     for name in ("of", "read_only", "initial", "per_replica", "file"):
         if getattr(volume, name):
-            return f"{name} of the volume {volume.name} is for containers, and this is a {kind}"
+            return (
+                f"{name} of the volume {volume.name} applies only to containers, but this workload is a "
+                f"{kind}"
+            )
     return ""
 
 
@@ -353,34 +425,39 @@ def _ports(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.kind is not Kind.CONTAINER and len(ports) > 1:
         yield FieldFault(
             "ports",
-            f"ports has {len(ports)} ports, and a process has one",
-            "several programs, or a container",
+            f"ports has {len(ports)} entries, but a process can have only one port",
+            "split the workload into several, or use a container",
         )
     for entry in request.ports:
         if entry.port is None and request.kind is Kind.CONTAINER:
             yield FieldFault(
-                "ports", "ports lacks port, and a container is given none", "{port: 80, publish: 8080}"
+                "ports",
+                "each entry in ports needs port, because a container is not assigned a port automatically",
+                "{port: 80, publish: 8080}",
             )
         if entry.mdns and (entry.publish is None or not is_node_name(entry.mdns)):
-            fault = "a name without publish" if entry.publish is None else f"the name {entry.mdns[:40]!r}"
+            fault = "set without publish" if entry.publish is None else f"the name {entry.mdns[:40]!r}"
             yield FieldFault(
                 "ports",
-                f"ports.mdns is {fault}: letters, digits and hyphens lead to a published port",
+                f"ports.mdns is {fault}: it requires a published port, and a name of letters, digits and "
+                "hyphens",
                 "mdns: shop",
             )
         if entry.host and request.kind is not Kind.CONTAINER:
             yield FieldFault(
                 "ports",
-                "ports.host is for containers, and a process listens on its node anyway",
+                "ports.host applies only to containers; a process always listens on its node directly",
                 "port: 8000",
             )
         if entry.address and (entry.publish is None or not is_ip(entry.address)):
-            fault = "an address without publish" if entry.publish is None else repr(entry.address[:45])
+            fault = "set without publish" if entry.publish is None else repr(entry.address[:45])
             yield FieldFault(
-                "ports", f"ports.address is {fault}: it limits a published port", "address: 127.0.0.1"
+                "ports",
+                f"ports.address is {fault}: it must be an IP address, and requires a published port",
+                "address: 127.0.0.1",
             )
         if (entry.publish, entry.is_udp) in published:
-            yield FieldFault("ports", f"ports publishes {entry.publish} twice", "name each once")
+            yield FieldFault("ports", f"ports publishes {entry.publish} twice", "publish each port only once")
         published |= {(entry.publish, entry.is_udp)} if entry.publish else set()
 
 
@@ -389,20 +466,23 @@ def _update(request: SubmitRequest) -> Iterator[FieldFault]:
     if alone and policy.order is Order.START_FIRST:
         yield FieldFault(
             "update.order",
-            f"update.order is start-first, and a {request.mode} never has two copies side by side",
-            "leave update.order out",
+            f"update.order: start-first is not possible, because a {request.mode} never runs two copies at "
+            "the same time",
+            "remove update.order",
         )
     if policy.max_unavailable == 0 and (alone or policy.order is Order.STOP_FIRST):
         yield FieldFault(
             "update.max_unavailable",
-            "update.max_unavailable is 0 and the old copy ends first: no replica could ever be exchanged",
-            "let one be missing, or start the new one first",
+            "update.max_unavailable is 0, but the old replica must stop before the new one starts, so no "
+            "update could ever proceed",
+            "set max_unavailable to at least 1, or start the new replica first",
         )
     if policy.canary >= max(request.replicas, 1) and policy.canary and request.mode is not Mode.DAEMON:
         yield FieldFault(
             "update.canary",
-            f"update.canary is {policy.canary} of {request.replicas} replicas: none is left to follow",
-            "try the new version on fewer",
+            f"update.canary is {policy.canary}, but it must be less than the number of replicas "
+            f"({request.replicas})",
+            "lower update.canary",
         )
 
 
@@ -410,9 +490,7 @@ def _window(request: SubmitRequest) -> Iterator[FieldFault]:
     hours, example = request.update.window, f"--update-window '{window.EXAMPLE}'"
     if not hours:
         if request.update.zone:
-            yield FieldFault(
-                "update.zone", "update.zone is for a window, and there is none", f"window: {window.EXAMPLE}"
-            )
+            yield FieldFault("update.zone", "update.zone requires update.window", f"window: {window.EXAMPLE}")
         return
     try:
         window.read(hours)
@@ -424,7 +502,8 @@ def _window(request: SubmitRequest) -> Iterator[FieldFault]:
     if tasks:
         yield FieldFault(
             "update.window",
-            "update.window (--update-window) is for what continues, and this runs to its end",
+            "update.window (--update-window) applies only to long-running workloads, but this workload is a "
+            "task",
             "--mode service",
         )
 
@@ -432,32 +511,36 @@ def _window(request: SubmitRequest) -> Iterator[FieldFault]:
 def _mode(request: SubmitRequest) -> Iterator[FieldFault]:
     mode = request.mode
     if mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON} and request.replicas != 1:
-        replicas = "one replica on every node that fits" if mode is Mode.DAEMON else "one replica"
+        replicas = "one replica on every matching node" if mode is Mode.DAEMON else "one replica"
         name = "schedule" if mode is Mode.CRON else str(mode)
         yield FieldFault(
-            "replicas", f"replicas is {request.replicas}, and a {name} has {replicas}", "leave replicas out"
+            "replicas",
+            f"replicas is {request.replicas}, but a {name} always has {replicas}",
+            "remove replicas",
         )
     for name in ("parallel", "retries", "deadline_s"):
         if getattr(request, name) and mode not in _TASKS:
             yield FieldFault(
                 name,
-                f"{name} is for tasks that end, and a {mode} continues",
-                f"leave {name} out, or mode: batch",
+                f"{name} applies only to tasks, but a {mode} keeps running",
+                f"remove {name}, or set mode: batch",
             )
     if mode not in {*_TASKS, Mode.SERVICE} and request.restart not in {None, RestartPolicy.ALWAYS}:
         yield FieldFault(
             "restart",
-            f"restart is {request.restart}, and a {mode} is always started again",
-            "leave restart out",
+            f"restart is {request.restart}, but a {mode} is always restarted",
+            "remove restart",
         )
     if mode in {Mode.BATCH, Mode.CRON} and request.restart is RestartPolicy.ALWAYS:
         runs = "tasks of a batch" if mode is Mode.BATCH else "runs of a schedule"
         yield FieldFault(
-            "restart", f"restart is always, and the {runs} end", "retries: 3 tries a failed one again"
+            "restart",
+            f"restart: always is not possible, because the {runs} are meant to exit",
+            "to retry after a failure, set retries: 3",
         )
     if mode is Mode.CRON and request.parallel:
         yield FieldFault(
-            "parallel", "parallel is for the tasks of a batch, and a schedule has one run", "leave it out"
+            "parallel", "parallel applies only to a batch; a schedule starts one run at a time", "remove it"
         )
 
 
@@ -469,8 +552,8 @@ def _health(request: SubmitRequest) -> Iterator[FieldFault]:
     if check.ready:
         yield from _check(request, check.readiness, "health.ready")
         if check.only_tells:
-            detail = "health.ready is for a health check that restarts, and this one has restart: false"
-            yield FieldFault("health.ready", detail, "leave one of them out")
+            detail = "health.ready cannot be combined with a health check that has restart: false"
+            yield FieldFault("health.ready", detail, "remove one of them")
 
 
 def _check(request: SubmitRequest, check: HealthCheck, field: str) -> Iterator[FieldFault]:
@@ -480,16 +563,20 @@ def _check(request: SubmitRequest, check: HealthCheck, field: str) -> Iterator[F
         kinds = " and ".join(ways) or "nothing"
         yield FieldFault(
             field,
-            f"{field} checks by {kinds}: it may be one of http, tcp, grpc and command",
+            f"{field} must use exactly one of http, tcp, grpc and command, but uses {kinds}",
             f"{key}: {{http: /healthz}}",
         )
     if check.service and not check.grpc:
-        detail = f"{field}.service{' (--health-service)' * (field == key)} is for a check by grpc"
+        detail = (
+            f"{field}.service{' (--health-service)' * (field == key)} applies only to a grpc health check"
+        )
         yield FieldFault(f"{field}.service", detail, f"{key}: {{grpc: true, service: shop.Cart}}")
     asks = check.http is not None or check.tcp or check.grpc
     if asks and request.kind is Kind.CONTAINER and check.port is None and request.port is None:
         yield FieldFault(
-            field, f"{field} has no port, and a container is given none", f"{key}: {{http: /, port: 8080}}"
+            field,
+            f"{field} needs a port, because a container is not assigned a port automatically",
+            f"{key}: {{http: /, port: 8080}}",
         )
 
 
@@ -497,13 +584,17 @@ def _containers_only(request: SubmitRequest) -> Iterator[FieldFault]:
     if request.kind is Kind.CONTAINER:
         if request.user is not None and is_root(request.user) and request.isolation is Isolation.STRICT:
             yield FieldFault(
-                "user", "user is root, and with isolation: strict no container starts as root", "user: 1000"
+                "user",
+                "user is root, but isolation: strict does not allow containers to start as root",
+                "user: 1000",
             )
         if request.user and is_root(request.user) and request.container and request.container.never_root:
-            yield FieldFault("user", "user is root, and container.never_root forbids that", "user: 1000")
+            yield FieldFault("user", "user is root, but container.never_root forbids that", "user: 1000")
         return
     for name in ("user", "scratch", "stop_signal", "container", "together", "folders", "pull"):
         if getattr(request, name):
             yield FieldFault(
-                name, f"{name} is for containers, and this is a {request.kind}", f"leave {name} out"
+                name,
+                f"{name} applies only to containers, but this workload is a {request.kind}",
+                f"remove {name}",
             )

@@ -91,17 +91,23 @@ def _arguments(commands: list[list[str]]) -> list[str]:
             case ["mkdir", *_]:
                 pass
             case ["export", entry, *_] | [entry, *_] if variable := re.match(r"(\w+)=", entry):
-                raise ValueError(f"it sets {variable[1]}: move that line to Variables, without  export")
+                raise ValueError(
+                    f"the text sets the variable {variable[1]}: move that line to Variables, without  export"
+                )
             case ["docker" | "podman", "volume" | "network" as kind, "create", *_]:
                 raise ValueError(
-                    f"the options of  docker {kind} create  cannot be read: write a Compose file"
+                    f"the options of  docker {kind} create  are not supported: write a Compose file instead"
                 )
             case _ if runs and (command[0].startswith("-") or len(command) == 1):
-                raise ValueError("it continues after a line that does not end in \\")
+                raise ValueError("the command continues after a line that does not end in \\")
             case _:
-                raise ValueError(f"only docker run can be read, so leave out  {' '.join(command[:3])[:60]}")
+                raise ValueError(
+                    f"only docker run commands are supported: remove  {' '.join(command[:3])[:60]}"
+                )
     if len(runs) != 1:
-        raise ValueError(f"it has {len(runs)} docker run commands: paste one, or write a Compose file")
+        raise ValueError(
+            f"the text contains {len(runs)} docker run commands: paste exactly one, or write a Compose file"
+        )
     return runs[0]
 
 
@@ -122,10 +128,10 @@ def _service(words: deque[str]) -> _Service:
         else:
             _flag(service, option, value)
     if not words:
-        raise ValueError("it names no image")
+        raise ValueError("the command does not specify an image")
     image, *command = (_path("", word) for word in words)
     if not re.fullmatch(_IMAGE, image, re.ASCII):
-        raise ValueError(f"{image[:60]!r} stands where the image belongs, and is not the name of an image")
+        raise ValueError(f"expected an image name, but found {image[:60]!r}")
     return _with_networks({"image": image, **service, **({"command": command} if command else {})}, networks)
 
 
@@ -147,10 +153,8 @@ def _options(words: deque[str]) -> Iterator[tuple[str, str]]:
             has_value = typed[2:]
         if not any(option in table for table in (_FLAGS, _SINGLE, _LISTS, _OF_NETWORKS, _READERS)):
             shown = typed.partition("=")[0][:40]
-            key = "volumes_from  between services of one file" if option == "volumes-from" else ""
-            raise ValueError(
-                f"the option {shown} is not known here: leave it out{key and f', or write  {key}'}"
-            )
+            key = "volumes_from  between services of one Compose file" if option == "volumes-from" else ""
+            raise ValueError(f"the option {shown} is not supported: remove it{key and f', or write  {key}'}")
         if option not in _FLAGS and not has_value:
             if not words:
                 raise ValueError(f"the option {typed} has no value")
@@ -165,7 +169,9 @@ def _path(option: str, value: str) -> str:
         value = re.sub(rf"{start}\$(HOME|\{{HOME\}})(?=[/:,]|\Z)", HOME, value)
         value = re.sub(rf"{start}{HOME}", "~", re.sub(rf"{start}{HERE}(?=[/:,]|\Z)", ".", value))
     if HERE in value or HOME in value:
-        raise ValueError(f"only a shell knows the folder in {value[:60]}: write its whole path")
+        raise ValueError(
+            f"the folder in {value[:60]} can only be expanded by a shell: write its absolute path"
+        )
     return value
 
 
@@ -178,9 +184,9 @@ def _put(service: _Service, key: str, value: object) -> None:
 
 def _flag(service: _Service, option: str, value: str) -> None:
     if value.lower() not in _TRUTH:
-        raise ValueError(f"--{option} can be true or false, not {value[:40]!r}")
+        raise ValueError(f"--{option} must be true or false, not {value[:40]!r}")
     if option == "publish-all" and _TRUTH[value.lower()]:
-        raise ValueError("the option -P publishes ports that only the image knows: name each with -p 8080:80")
+        raise ValueError("the option -P is not supported: publish each port explicitly, such as -p 8080:80")
     _put(service, _FLAGS[option], _TRUTH[value.lower()])
 
 
@@ -201,10 +207,10 @@ def _mount(service: _Service, value: str) -> None:
     for name, text in _fields(value).items():
         is_switch = name in {"readonly", "ro", "volume-nocopy"}
         if name not in keys or (is_switch and text.lower() not in _TRUTH):
-            raise ValueError(f"{name[:40]} of --mount is not known here with this value: leave it out")
+            raise ValueError(f"{name[:40]} in --mount is not supported with this value: remove it")
         _put(mount, keys[name], _TRUTH[text.lower()] if is_switch else text)
     if "target" not in mount:
-        raise ValueError("--mount names no target")
+        raise ValueError("--mount needs a target")
     service.setdefault("volumes", []).append(mount)
 
 
@@ -222,7 +228,7 @@ def _gpus(service: _Service, value: str) -> None:
 
 def _ulimit(service: _Service, value: str) -> None:
     if not (found := re.fullmatch(r"([a-z]+)=(-?[0-9]{1,19})(?::(-?[0-9]{1,19}))?", value)):
-        raise ValueError(f"--ulimit {value[:40]} has to look like nofile=1024:4096")
+        raise ValueError(f"--ulimit {value[:40]} must have the form nofile=1024:4096")
     _put(service, f"ulimits.{found[1]}", {"soft": int(found[2]), "hard": int(found[3] or found[2])})
 
 
@@ -250,9 +256,9 @@ def _with_networks(service: _Service, options: Mapping[str, list[str]]) -> _Serv
         key: values if key == "aliases" else values[-1] for key, values in options.items() if key != "network"
     }
     if any("=" in name for name in names) or (modes and len(names) > 1):
-        raise ValueError("this form of --network is not known here: name one network in each")
+        raise ValueError("this form of --network is not supported: give each --network one network name")
     if details and (modes or not names):
-        raise ValueError("--network-alias and --ip need a --network of your own")
+        raise ValueError("--network-alias and --ip require a user-defined --network")
     if modes or not names:
         return service | ({"network_mode": modes[0]} if modes else {})
     return service | {"networks": {name: {} for name in names} | {names[0]: details} if details else names}

@@ -48,35 +48,35 @@ _TOKEN: Final = re.compile(
 )
 #: Tokens of YAML for each value: a name, a value, and the signs before and between them.
 _MOST_TOKENS: Final = 5 * MOST_VALUES
-_TOO_DEEP: Final = f"it is nested too deep: a file may have {MOST_DEPTH} levels"
-_STRAY: Final = "this line does not belong to what is above it: look at the spaces before it"
-NAME_NOT_TEXT: Final = "a name has to be a string"
-SEVERAL_DOCUMENTS: Final = "there are several documents (---): deploy each from a file of its own"
+_TOO_DEEP: Final = f"the file is nested too deeply: the limit is {MOST_DEPTH} levels"
+_STRAY: Final = "this line does not fit the lines above it: check its indentation"
+NAME_NOT_TEXT: Final = "a key must be a string"
+SEVERAL_DOCUMENTS: Final = "the file contains several YAML documents (---): put each in a separate file"
 #: What the reader of YAML says, and what helps whoever wrote the file.
 _HINTS: Final = (
     ("mapping values are not allowed", _STRAY),
-    ("could not find expected ':'", "this line has no  NAME: VALUE"),
+    ("could not find expected ':'", "this line must have the form  NAME: VALUE"),
     ("another document", SEVERAL_DOCUMENTS),
     ("did not find expected <document start>", _STRAY),
     ("did not find expected key", _STRAY),
     ("did not find expected '-'", _STRAY),
     ("expected <block end>", _STRAY),
-    ("undefined alias", "an alias (*) of a name that no anchor (&) has above it"),
+    ("undefined alias", "an alias (*) refers to an anchor (&) that is not defined above it"),
     (
         "alphabetic or numeric character",
-        'a reference (*) without a name; a schedule must be in quotation marks:  "*/5 * * * *"',
+        'YAML reads * as an alias; put a schedule in quotation marks:  "*/5 * * * *"',
     ),
     (
         "cannot start any token",
-        "a string that begins with a special YAML character: put quotation marks around it",
+        "a string begins with a special YAML character: put quotation marks around the string",
     ),
     ("depth", _TOO_DEEP),
 )
 #: What begins in one line, and is missed in a later one.
 _OPEN: Final = (
-    ("quoted scalar", "a quotation mark that nothing closes"),
-    ("flow sequence", "a bracket [ that nothing closes, or a comma is missing"),
-    ("flow mapping", "a brace { that nothing closes, or a comma is missing"),
+    ("quoted scalar", "a quotation mark is not closed"),
+    ("flow sequence", "a bracket [ is not closed, or a comma is missing"),
+    ("flow mapping", "a brace { is not closed, or a comma is missing"),
 )
 
 
@@ -115,7 +115,7 @@ class Fault(NamedTuple):
         """Return the text for a refusal; it names a character that only looks like one of ASCII."""
         character = pasted_text.look_alike_in(self.word)
         is_new = character and character not in self.text
-        return f"{self.text}; it has {character}: type it again" if is_new else self.text
+        return f"{self.text}; the text contains {character}: retype it" if is_new else self.text
 
     def place(self, name: str) -> str:
         """Return the file, line and path; the file is ``name`` unless the line has another."""
@@ -239,7 +239,7 @@ def _with_cause(text: str, error: FaultyError) -> FaultyError:
         return FaultyError(leftover[0], f"this is {leftover[1]}")
     line = error.fault.line
     character = pasted_text.look_alike_in("".join(text.split("\n")[line - 1 : line]))
-    return FaultyError(line, f"{error}; the line has {character}: type it again") if character else error
+    return FaultyError(line, f"{error}; the line contains {character}: retype it") if character else error
 
 
 def read_further(
@@ -310,7 +310,7 @@ class _Tree:
             raise FaultyError(size.line, _TOO_DEEP)
         if size.values > MOST_VALUES:
             raise FaultyError(
-                size.line, f"with what its aliases repeat the file has more than {MOST_VALUES} values"
+                size.line, f"the file has more than {MOST_VALUES} values after its aliases are expanded"
             )
         self._budget.spend(size=max(0, size.characters - len(text)))
 
@@ -327,7 +327,7 @@ class _Tree:
             self._spend(text, sizes.of_yaml(yaml.parse(text, Loader=_LOADER), MOST_VALUES))
             node = yaml.compose(text, Loader=_LOADER)
         if node is None:
-            raise FaultyError(1, "the file has comments only")
+            raise FaultyError(1, "the file contains only comments")
         return self._value(node, 1, ""), self.faults
 
     def documents(self, text: str) -> tuple[list[Value], list[Fault]]:
@@ -342,7 +342,9 @@ class _Tree:
             return self._plain_value(node, line, path)._replace(tag=node.tag)
         if node.tag not in _OUR_TAGS and node.tag != "!":
             tag = node.tag.replace("tag:yaml.org,2002:", "!!")
-            self.faults.append(Fault(line, path, f"the tag {tag} means nothing here: write the value itself"))
+            self.faults.append(
+                Fault(line, path, f"the YAML tag {tag} is not supported: write the value itself")
+            )
         return self._plain_value(node, line, path)
 
     def _plain_value(self, node: Node, line: int, path: str) -> Value:
@@ -367,14 +369,16 @@ class _Tree:
                 sources = value.value if isinstance(value, SequenceNode) else [value]
                 merged += (maps := [one for one in sources if isinstance(one, MappingNode)])
                 if len(maps) < len(sources):
-                    self.faults.append(Fault(line, path, "<< takes a map, or a list of them"))
+                    self.faults.append(
+                        Fault(line, path, "<< must be followed by a mapping, or a list of mappings")
+                    )
             elif not isinstance(key, ScalarNode):
                 self.faults.append(Fault(line, path, NAME_NOT_TEXT))
             elif key.value in values:
                 self._check_path(line, join(path, key.value))
                 first = values[key.value].line
                 self.faults.append(
-                    Fault(line, join(path, key.value), f"it is there twice, first in line {first}")
+                    Fault(line, join(path, key.value), f"duplicate key, first defined in line {first}")
                 )
             else:
                 values[key.value] = self._value(value, line, join(path, key.value))
@@ -424,10 +428,8 @@ def _not_toml(text: str, message: str) -> FaultyError:
             lines = list(_lines_of("\n".join(text.split("\n")[:line])))
             paths = {path for path, number in lines if number == line}
             first = next(number for path, number in lines if path in paths)
-            return FaultyError(line, f"what it sets is there twice, first in line {first}")
-    return FaultyError(
-        line, f"it cannot be read as TOML: {message if at is None else message.replace(at[0], '')}"
-    )
+            return FaultyError(line, f"duplicate key, first defined in line {first}")
+    return FaultyError(line, f"invalid TOML: {message if at is None else message.replace(at[0], '')}")
 
 
 def _lines_of(text: str) -> Iterator[tuple[str, int]]:
@@ -475,11 +477,9 @@ def _json_as_yaml(text: str) -> str:
     try:
         json.loads(text)
     except json.JSONDecodeError as fault:
-        raise _with_cause(
-            text, FaultyError(fault.lineno, f"it cannot be read as JSON: {fault.msg}")
-        ) from None
+        raise _with_cause(text, FaultyError(fault.lineno, f"invalid JSON: {fault.msg}")) from None
     except (ValueError, RecursionError):
-        raise FaultyError(1, f"it cannot be read as JSON: a number is too long, or {_TOO_DEEP}") from None
+        raise FaultyError(1, f"invalid JSON: a number is too long, or {_TOO_DEEP}") from None
     return _ESCAPE.sub(_unpaired, text.replace("\t", " "))
 
 
@@ -497,13 +497,15 @@ def _read_as_yaml(text: str) -> Iterator[None]:
     """Raise :class:`FaultyError` for all that the reader of YAML refuses in a text."""
     if control := _CONTROL.search(text):
         line = text.count("\n", 0, control.start()) + 1
-        raise FaultyError(line, f"the character U+{ord(control[0]):04X}, which no text has")
+        raise FaultyError(
+            line, f"the file contains the control character U+{ord(control[0]):04X}, which is not allowed"
+        )
     try:
         yield
     except yaml.MarkedYAMLError as fault:
         raise _with_cause(text, _told(text, fault)) from None
     except yaml.YAMLError as fault:
-        raise FaultyError(1, f"it cannot be read as YAML: {fault}") from None
+        raise FaultyError(1, f"invalid YAML: {fault}") from None
     except RecursionError:
         raise FaultyError(1, _TOO_DEEP) from None
 
@@ -538,12 +540,12 @@ def _told(text: str, fault: yaml.MarkedYAMLError) -> FaultyError:
     line = 1 if mark is None else mark.line + 1
     written = (text.split("\n")[line - 1 : line] or [""])[0]
     if "\t" in written[: len(written) - len(written.lstrip())]:
-        return FaultyError(line, "a tab at its beginning: YAML takes spaces only")
+        return FaultyError(line, "the line is indented with a tab, but YAML allows only spaces")
     message = fault.problem or ""
     if "not allowed" in message and re.search(r":\s.*:(\s|$)", written):
-        return FaultyError(line, "two colons in one line: put quotation marks around the text")
+        return FaultyError(line, "the line has two colons: put quotation marks around the value")
     hint = next((advice for sign, advice in _HINTS if sign in message), "")
     opened = next((advice for sign, advice in _OPEN if sign in (fault.context or "")), "")
     if opened and not hint and fault.context_mark is not None:
         return FaultyError(fault.context_mark.line + 1, opened)
-    return FaultyError(line, hint or f"it cannot be read as YAML: {message}")
+    return FaultyError(line, hint or f"invalid YAML: {message}")

@@ -24,15 +24,18 @@ def domain_faults(request: SubmitRequest) -> Iterator[FieldFault]:
         yield from _of_domain(domain, field)
         yield from _port(request, domain, field)
         if (domain.name, domain.path, domain.exact) in seen:
-            detail = f"domains has {domain.name}{domain.path.rstrip('/')[:80]} twice: name it once"
-            yield FieldFault(field, detail, "leave one of them out")
+            detail = f"domains lists {domain.name}{domain.path.rstrip('/')[:80]} twice: list it only once"
+            yield FieldFault(field, detail, "remove one of them")
         seen.add((domain.name, domain.path, domain.exact))
 
 
 def several_ports(name: str, ports: Sequence[int]) -> str:
     """Return the fault of a domain without a port whose container has several."""
     listed = few([*map(str, ports)], 5)
-    return f"the domain {name} needs  port,  since the container has several ({listed}): {name}:{ports[0]}"
+    return (
+        f"the domain {name} needs  port,  because the container has several ports ({listed}); for example "
+        f"{name}:{ports[0]}"
+    )
 
 
 def needs_certificate(name: str) -> bool:
@@ -43,30 +46,43 @@ def needs_certificate(name: str) -> bool:
 def _unreachable(request: SubmitRequest) -> Iterator[FieldFault]:
     ends = request.mode is None and request.restart is not RestartPolicy.ALWAYS
     if ends or request.mode in {Mode.BATCH, Mode.CRON}:
-        detail = "a domain is for a service, and this workload is a task that exits: let it run all the time"
+        detail = (
+            "only a service can have a domain, but this workload is a task that exits: run it as a service"
+        )
         yield FieldFault("domains", detail, "--mode service")
     if request.network is Network.NONE:
-        detail = "network is none, and no visitor of a domain can reach it: leave one of them out"
-        yield FieldFault("domains", detail, "leave network out")
+        detail = (
+            "a domain cannot be combined with network: none, because visitors could not reach the workload: "
+            "remove one of them"
+        )
+        yield FieldFault("domains", detail, "remove network")
     if request.isolation is Isolation.STRICT:
-        detail = "isolation is strict, and the proxy of domains may not reach it: leave one of them out"
-        yield FieldFault("domains", detail, "leave isolation out")
+        detail = (
+            "a domain cannot be combined with isolation: strict, because the proxy could not reach the "
+            "workload: remove one of them"
+        )
+        yield FieldFault("domains", detail, "remove isolation")
     if request.together and (owner := request.together.sidecar_of or request.together.network_of):
-        detail = f"it has the network of {owner}: put the domain on {owner}, with this program's port"
+        detail = (
+            f"this workload uses the network of {owner}: put the domain on {owner}, with this workload's port"
+        )
         yield FieldFault("domains", detail, f"move the domain to {owner}")
 
 
 def _of_domain(domain: Domain, field: str) -> Iterator[FieldFault]:
     if (wrong := next((text for text in domain.visitors if not is_network(text)), None)) is not None:
-        detail = f"from of {domain.name} has {wrong[:45]!r}: it may be an IP address, or 192.168.0.0/16"
+        detail = (
+            f"the from list of {domain.name} has {wrong[:45]!r}, which is not an IP address or a network "
+            "such as 192.168.0.0/16"
+        )
         yield FieldFault(f"{field}.from", detail, "from: [192.168.0.0/16]")
     if domain.key and not domain.certificate:
-        detail = f"the domain {domain.name} has a key without a certificate: name both secrets"
+        detail = f"the domain {domain.name} has a key without a certificate: specify both secrets"
         yield FieldFault(f"{field}.key", detail, "certificate: SECRET")
     if needs_certificate(domain.name) and not domain.certificate:
         detail = (
-            f"{domain.name} needs  certificate,  since authorities issue wildcards only by DNS: name a secret"
-            " that has one, or list each name"
+            f"{domain.name} needs  certificate,  because wildcard certificates cannot be requested "
+            "automatically: specify a secret that holds one, or list each domain name"
         )
         yield FieldFault(f"{field}.name", detail, "certificate: SECRET")
 
@@ -79,7 +95,7 @@ def _port(request: SubmitRequest, domain: Domain, field: str) -> Iterator[FieldF
     own = request.port or next((entry.port for entry in request.ports if entry.port), None)
     if domain.port not in {None, own}:
         detail = (
-            f"the domain {domain.name} names port {domain.port}, and the process has {own or 'any free one'}:"
-            " leave the domain's port out, or make it the  port  of the workload"
+            f"the domain {domain.name} uses port {domain.port}, but the process listens on "
+            f"{own or 'any free port'}: remove the domain's port, or set it as the workload's  port"
         )
         yield FieldFault(f"{field}.port", detail, f"--port {domain.port}")

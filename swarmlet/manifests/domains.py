@@ -36,10 +36,10 @@ def domain_of(text: str, *, exact: bool = False) -> Domain:
     address, _, path = re.sub(r"(?i)\Ahttps?://", "", text.strip()).partition("/")
     host, colon, port = address.partition(":")
     if is_ip(host) or host.startswith("["):
-        raise WrongFormError(f"{address[:45]!r} is an address", "a name such as shop.local")
+        raise WrongFormError(f"{address[:45]!r} is an IP address, not a domain", "a name such as shop.local")
     name = normal_name(host)
     if colon and not (re.match(r"[0-9]{1,5}\Z", port) and 0 < int(port) < 65536):
-        raise ValueError(f"{text[:60]!r} has no port from 1 to 65535 behind its colon: {_HINT}")
+        raise ValueError(f"{text[:60]!r} must have a port from 1 to 65535 after the colon: {_HINT}")
     return Domain(name, normal_path(path, exact=exact), exact, int(port) if colon else None)
 
 

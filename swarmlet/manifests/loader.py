@@ -71,7 +71,7 @@ def _from_first_file(
     """Return the bundle of a deploy file or a Compose project, whichever the first file is."""
     named = {"namespace": options.namespace, "together": options.together, "spread": options.spread}
     if option := next(filter(named.get, named), None):
-        raise usage_error(f"--{option} is for Kubernetes manifests, and none is named", "leave it out")
+        raise usage_error(f"--{option} applies only to Kubernetes manifests, and none was given", "remove it")
     path, budget = files.paths[0], Budget()
     name = files.shown(path)
     root, faults = read_first(files.contents[path], "" if path == "-" else path, budget)
@@ -80,15 +80,16 @@ def _from_first_file(
         return _from_compose(project, files, facts)
     if options.for_compose:
         raise usage_error(
-            f"{options.for_compose} is for Compose files, and {name} is not one", f"stratoswarm deploy {path}"
+            f"{options.for_compose} applies only to Compose files, and {name} is not a Compose file",
+            f"stratoswarm deploy {path}",
         )
     if len(files.paths) > 1:
-        detail = f"{path} is not a Compose file, and no other file can override it"
+        detail = f"{path} is not a Compose file, so it cannot be combined with override files"
         raise usage_error(detail, f"stratoswarm deploy {path}")
     count_workloads(parts_of(parts_of(root).get("workloads")).values(), Budget(), ("files", "volumes"))
     bundle = _from_deploy_file(root, faults, files.folder, prune=options.prune)
     if options.prune and not (bundle.faults or bundle.requests[0].app):
-        detail = f"--prune stops other workloads of the same app, and {name} names no app"
+        detail = f"--prune stops other workloads of the same app, but {name} does not set an app name"
         raise usage_error(detail, "write  app: NAME  at the top of the file")
     return bundle
 
@@ -181,7 +182,7 @@ def _from_manifests(files: Files, facts: Facts, options: LoadOptions) -> Bundle:
 
     if options.for_compose:
         raise usage_error(
-            f"{options.for_compose} is for Compose files, and these are manifests", "leave it out"
+            f"{options.for_compose} applies only to Compose files, not to Kubernetes manifests", "remove it"
         )
     manifests = Manifests({files.shown(path): data for path, data in files.contents.items()}, facts, options)
     uploads, name = UploadList(files.folder), files.shown(files.paths[0])

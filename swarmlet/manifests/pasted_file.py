@@ -23,7 +23,7 @@ from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
 
 _MOST_FAULTS: Final = 50
-_NO_NAME: Final = "the app needs a name: give it one, or write  name:  at the top"
+_NO_NAME: Final = "the app needs a name: enter one, or add  name:  at the top of the file"
 #: The project of a Compose file that names none.
 _UNNAMED: Final = "unnamed-pasted-file"
 
@@ -47,16 +47,19 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     bundle = load_file(files, _environment(compose, pasted.variables), facts, options)
     faults = [*bundle.faults]
     faults += (
-        needed.where.fault("packages need  stratoswarm deploy") for needed in bundle.requirements.values()
+        needed.where.fault("Python packages cannot be installed from a pasted file: use  stratoswarm deploy")
+        for needed in bundle.requirements.values()
     )
     if not faults and bundle.requests[0].app == _UNNAMED:
         faults.append(Fault(1, "", _NO_NAME))
     warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
     if "env_file" in compose and not pasted.variables:
-        warnings.append("--env-file sets nothing: paste the lines of that file under Variables")
+        warnings.append("--env-file is ignored: paste the lines of that file under Variables")
     warnings += _beside_others(compose, bundle.requests[0], facts) if compose and bundle.requests else ()
     if folder.mounted:
-        warnings.append(f"a pasted file has no folder, so nothing is in {few([*folder.mounted], 5)} at first")
+        warnings.append(
+            f"a pasted file has no project folder, so these mounts start empty: {few([*folder.mounted], 5)}"
+        )
     shared_later = tuple(dict.fromkeys(one.host_path for one in bundle.shared_later))
     if faults:
         needs_privileges = bundle.as_privileged is not None
@@ -87,12 +90,16 @@ def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterat
     """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
     specs = [item.spec for item in facts.all_workloads]
     if "container_name" not in compose and any(spec.app == request.app for spec in specs):
-        yield f"this replaces the app {request.app}, and gets its data. To run a second one, add  --name NAME"
+        yield (
+            f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add  "
+            "--name NAME"
+        )
     taken = {volume.name for spec in specs if spec.app != request.app for volume in spec.volumes}
     if names := sorted(taken.intersection(request.app_volumes or ())):
         yield (
-            f"this app does not share {few(names, 5)} with other apps: each has volumes of its own. To share"
-            " files, mount a host folder in both, or put both services into one Compose file"
+            f"this app does not share {few(names, 5)} with other apps, because each app has separate "
+            "volumes. To share files, mount the same host folder in both apps, or put both services into "
+            "one Compose file"
         )
 
 

@@ -12,7 +12,7 @@ from swarmlet.manifests.files import PathKind
 from swarmlet.model.spec import Access, File
 
 _DOTENV: Final = ".env"
-_NO_FOLDER: Final = "a pasted file has no folder: deploy it with  stratoswarm deploy"
+_NO_FOLDER: Final = "a pasted file has no project folder: deploy the file with  stratoswarm deploy"
 
 
 class PastedFolder:

@@ -42,7 +42,7 @@ def commands_in(text: str) -> list[list[str]]:
         ValueError: It says what cannot be read.
     """
     if re.search(f"[{HERE}{HOME}]", text):
-        raise ValueError("it has a control character")
+        raise ValueError("the text contains a control character")
     text = pasted_text.restored_command(pasted_text.unfenced(text.replace("\r\n", "\n")))
     commands: list[list[list[str]]] = [[]]
     is_in_word = False
@@ -72,7 +72,9 @@ def _pieces(text: str) -> Iterator[tuple[str, str]]:
             continue
         last = "end" if kind == "end" else "gap" if is_joined_line or kind in {"gap", "indent"} else "word"
         yield from ((last, part) for part in (_texts(piece, text) if last == "word" else [""]))
-    raise ValueError(f"it has more than {MOST_PIECES:,} words, gaps and quoted texts")
+    raise ValueError(
+        f"the text is too long: it has more than {MOST_PIECES:,} words, spaces and quoted strings"
+    )
 
 
 def _texts(piece: re.Match[str], text: str) -> list[str]:
@@ -83,22 +85,24 @@ def _texts(piece: re.Match[str], text: str) -> list[str]:
         case "plain":
             return [_plain(piece[0], is_first=not text[max(0, piece.start() - 1) : piece.start()].strip())]
         case "open":
-            raise ValueError("a quotation mark in it is not closed")
+            raise ValueError("a quotation mark is not closed")
         case "ansi":
-            raise ValueError(f"{piece[0]} is not read here: write the text in plain quotation marks")
+            raise ValueError(f"{piece[0]} quoting is not supported: use plain quotation marks")
         case "sign" if piece[0] in "<>":
             raise ValueError(
                 f"a shell reads {piece[0]} as a redirection: replace the placeholder, or quote it"
             )
         case "sign":
-            raise ValueError(f"it continues after {piece[0]}, and only one command can be read")
+            raise ValueError(f"the text continues after {piece[0]}, but only one command is supported")
     return [_text(piece)]
 
 
 def _text(piece: re.Match[str]) -> str:
     kind = piece.lastgroup or ""
     if kind == "computed":
-        raise ValueError(f"{piece[0]} needs a shell, and none runs here: write its result in its place")
+        raise ValueError(
+            f"{piece[0]} needs a shell, but pasted commands do not run in a shell: replace it with its result"
+        )
     if kind in {"single", "escaped", "plain"}:
         return piece[kind].replace("$", "$$")
     return HERE if kind == "here" else piece[0] if kind == "variable" else ""
@@ -109,9 +113,12 @@ def _plain(text: str, *, is_first: bool) -> str:
     if look_alike := pasted_text.look_alike_in(text[:1] if is_first else "") or pasted_text.quotation_mark_in(
         text
     ):
-        raise ValueError(f"{text[:40]} has {look_alike}: type the plain character, or quote it")
+        raise ValueError(f"{text[:40]} contains {look_alike}: type the plain ASCII character, or quote it")
     if braces := _BRACES.search(text):
-        raise ValueError(f"a shell makes several words of {braces[0][:40]}: write them out, or quote it")
+        raise ValueError(
+            f"a shell would expand {braces[0][:40]} into several words: write the words out, or quote the "
+            "text"
+        )
     text = re.sub(r"\A(\w+=)?~(?=[/:]|\Z)", rf"\g<1>{HOME}", text) if is_first else text
     return text.replace("$", "$$")
 

@@ -44,35 +44,38 @@ _OTHER_FILES: Final = (
     ),
     (
         rb'40[0-9]:? [A-Z][a-zA-Z ]+\s*\Z|\{\s*"message": ?"|(<\?xml[^>]*>\s*)?<Error>',
-        "a web server's refusal: check the address, and download it again",
+        "a web server's error message: check the URL, and download the file again",
     ),
-    (rb"<\?xml", "XML: a deploy file is YAML, JSON or TOML"),
+    (rb"<\?xml", "XML, but a deploy file must be YAML, JSON or TOML"),
     (
         rb"(?:\s|#.*+|ARG .*+)*+FROM [^\s=]",
-        "a Dockerfile: name its folder as  build:  in a Compose file, and deploy that",
+        "a Dockerfile: set its folder as  build:  in a Compose file, and deploy the Compose file",
     ),
     (
         rb"(?:\s|#.*+)*+(\$ )?(sudo )?(docker|podman) run ",
-        "a command of Docker: paste it into the dashboard, or write  stratoswarm run  in its place",
+        "a docker run command: paste it into the dashboard, or use  stratoswarm run  instead",
     ),
     (rb"diff --git |--- a/", "a patch: deploy the file that it changes"),
     (
         rb"\s*1[ \t|:].*\n\s*2\s*?[ \t|:\n]",
-        "copied with the numbers of its lines: download the raw file, or remove them",
+        "copied with line numbers: download the raw file, or remove the numbers",
     ),
-    (rb"version https://git-lfs", "a pointer of Git LFS: run  git lfs pull"),
+    (rb"version https://git-lfs", "a Git LFS pointer: run  git lfs pull"),
     (rb"\{\\rtf", "a document in Rich Text Format: save it as plain text"),
-    (rb"PK\x03\x04", "a ZIP archive or a document of a word processor: unpack it, or save it as plain text"),
-    (rb"\x1f\x8b", "packed with gzip: unpack it"),
+    (rb"PK\x03\x04", "a ZIP archive or a word processor document: unpack it, or save it as plain text"),
+    (rb"\x1f\x8b", "compressed with gzip: decompress it"),
     (rb"%PDF-", "a PDF document: copy its text into a file"),
 )
 #: What chats, mails, terminals and Git leave in a file, each with its mend.
 _LEFTOVERS: Final = (
-    (r"^<{7} ", "a conflict of Git: keep one side, without the lines of <<<<<<<, ======= and >>>>>>>"),
-    (f"^{FENCE}", "a mark of Markdown: keep only the lines between the marks"),
+    (
+        r"^<{7} ",
+        "a Git merge conflict: keep one side, and remove the lines with <<<<<<<, ======= and >>>>>>>",
+    ),
+    (f"^{FENCE}", "a Markdown code fence: keep only the lines between the fences"),
     (r"\A\s*(\S+@\S+ ?[$#%]|\$) \w", "a shell command: remove the line"),
-    (r"\A\s*>(?= |$)", "a quotation in a mail: remove the > before each line"),
-    (r"(: |- )&(quot|#39|#x27);", "an escape of a web page, such as &quot;: download the raw file"),
+    (r"\A\s*>(?= |$)", "quoted text from an email: remove the > before each line"),
+    (r"(: |- )&(quot|#39|#x27);", "an HTML escape, such as &quot;: download the raw file"),
 )
 
 

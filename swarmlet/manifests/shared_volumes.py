@@ -35,14 +35,17 @@ def sharing_faults(workloads: Iterable[WorkloadFields], app: str) -> Iterator[Sh
             owner = by_name.get(volume.of)
             detail = ""
             if not app:
-                detail = "only workloads of one app share volumes: write  app: NAME  at the top"
+                detail = (
+                    "only workloads of the same app can share volumes: add  app: NAME  at the top of the file"
+                )
             elif owner is None:
-                detail = f"no workload here has the name {volume.of}"
+                detail = f"this file has no workload named {volume.of}"
             elif _own(owner, volume.name) is None:
-                detail = f"{volume.of} has no volume {volume.name} of its own"
+                detail = f"{volume.of} does not define a volume {volume.name}"
             elif owner.kind.needs_engine is not workload.kind.needs_engine:
                 detail = (
-                    f"{volume.of} is a {owner.kind}, and this is a {workload.kind}: they share no volumes"
+                    f"{volume.of} is a {owner.kind} and this workload is a {workload.kind}, so they cannot "
+                    "share volumes"
                 )
             if detail:
                 yield SharingFault(workload.name, position, detail)

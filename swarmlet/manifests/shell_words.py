@@ -27,9 +27,11 @@ def pieces(pattern: re.Pattern[str], command: str) -> Iterator[tuple[str, re.Mat
     for number, piece in enumerate(pattern.finditer(command)):
         kind = piece.lastgroup or ""
         if kind == "open":
-            raise ValueError("a quotation mark in it is not closed")
+            raise ValueError("a quotation mark is not closed")
         if number == MOST_PIECES:
-            raise ValueError(f"it has more than {MOST_PIECES:,} words, gaps and quoted texts")
+            raise ValueError(
+                f"the command is too long: it has more than {MOST_PIECES:,} words, spaces and quoted strings"
+            )
         yield kind, piece
 
 

@@ -24,8 +24,8 @@ DOCKER_BYTES: Final = {"": 1, "b": 1} | {
 _OF_VOLUMES: Final = frozenset({"ro", "rw", "z", "Z", "cached", "consistent", "delegated"})
 #: Options that each directory in memory has.
 _OF_SCRATCH: Final = frozenset({"", "rw", "exec", "nosuid", "nodev", "mode=1777", "noatime", "relatime"})
-OPEN_SCRATCH: Final = "every user of the container may write and run programs there"
-_HINT = "write 8080:80: port 8080 of the coordinator leads to port 80 of the workload"
+OPEN_SCRATCH: Final = "every user of the container can write to the folder and run programs from it"
+_HINT = "write 8080:80 to forward port 8080 of the coordinator to port 80 of the workload"
 
 
 def published(text: str) -> Port:
@@ -46,15 +46,15 @@ def published(text: str) -> Port:
     match = re.match(_PORTS, text)
     if match is None or not (match[1] or match[2]):
         if "-" in text:
-            raise ValueError("a range of ports is not published: name each port by itself")
+            raise ValueError("port ranges are not supported: list each port separately")
         raise ValueError(_HINT)
     protocol = (match[3] or "tcp").lower()
     if protocol == "sctp":
-        raise ValueError("TCP and UDP are passed on, and this is SCTP")
+        raise ValueError("SCTP is not supported: only TCP and UDP ports can be published")
     port = int(match[2]) if match[2] else None
     published_port = int(match[1] or port or 0)
     if not 0 < published_port < 65536 or not 0 < (port or 1) < 65536:
-        raise ValueError("a port is a number from 1 to 65535")
+        raise ValueError("a port must be a number from 1 to 65535")
     everywhere = address in {"", "::"}
     return Port(
         port=port,
@@ -107,9 +107,7 @@ def volume_of(text: str) -> Volume:
     options = set(last.split(",")) if inner else set()
     path, read_only = (inner, "ro" in options) if options and options <= _OF_VOLUMES else (path, False)
     if not colon or not path or name.startswith(("/", ".", "~")):
-        raise ValueError(f"{text[:80]!r} names no volume and path, such as data:/var/lib/app")
+        raise ValueError(f"{text[:80]!r} must be a volume name and a path, such as data:/var/lib/app")
     if ":" in path:
-        raise ValueError(
-            f"{text[:80]!r} says more than a name and a path: write data:/data, or data:/data:ro"
-        )
+        raise ValueError(f"{text[:80]!r} has too many parts: write data:/data, or data:/data:ro")
     return Volume(name=name, path=path, read_only=read_only or UNSET)

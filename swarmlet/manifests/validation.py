@@ -48,7 +48,10 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
         raise invalid_request("; ".join(fault.detail for fault in faults), faults[0].hint)
     if (request.together or request.names) and not app:
         field = "together" if request.together else "names"
-        raise invalid_request(f"{field} needs an app, and the file names none", "app: NAME at the top")
+        raise invalid_request(
+            f"{field} requires an app name, but the file does not set one",
+            "add app: NAME at the top of the file",
+        )
     spec = request.spec(request.name or _generated_name(request, workload_id), app)
     if spec.node_type is not None:  # by the name that nodes use
         spec = msgspec.structs.replace(spec, node_type=parse_class(spec.node_type))
@@ -57,7 +60,7 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
     if not fits(assignment):
         raise invalid_request(
             "the workload with its command and environment is larger than 58 KiB",
-            "put scripts and data into an image, or into a directory that SWARM_READABLE_DIRS names",
+            "put scripts and data into an image, or into a directory that is listed in SWARM_READABLE_DIRS",
         )
     return spec
 
@@ -68,14 +71,15 @@ def refusals(request: SubmitRequest) -> Iterator[FieldFault]:
         suggestion = to_node_name(request.name)
         yield FieldFault(
             "name",
-            f"name (--name) is {request.name!r}: it may be letters a-z, digits and inner hyphens",
+            f"name (--name) is {request.name!r}: it must be lowercase letters and digits, with hyphens "
+            "between them",
             f"--name {suggestion}" if suggestion else "choose another --name",
         )
     if request.node_type is not None and parse_class(request.node_type) is None:
         classes = ", ".join(NODE_CLASSES).lower()
         yield FieldFault(
             "node_type",
-            f"node_type (--node-type) is {request.node_type[:40]!r}: it may be {classes}",
+            f"node_type (--node-type) is {request.node_type[:40]!r}: it must be one of {classes}",
             "--node-type edge",
         )
     yield from _program_refusals(request)
@@ -102,11 +106,13 @@ def _kind_refusals(request: SubmitRequest) -> Iterator[FieldFault]:
         yield FieldFault("command", "a python workload needs a script", "stratoswarm run --python SCRIPT")
     if request.kind is not Kind.CONTAINER and request.image:
         yield FieldFault(
-            "image", f"a {request.kind} workload has no image", "leave the image out, or run a container"
+            "image", f"a {request.kind} workload cannot have an image", "remove the image, or run a container"
         )
     if request.kind is not Kind.PYTHON and request.packages:
         yield FieldFault(
-            "packages", f"packages are for python, and this is a {request.kind}", "leave packages out"
+            "packages",
+            f"packages apply only to python workloads, but this workload is a {request.kind}",
+            "remove packages",
         )
 
 
@@ -123,13 +129,17 @@ def _program_refusals(request: SubmitRequest) -> Iterator[FieldFault]:
         )
     if request.command and not request.command[0].strip():
         yield FieldFault(
-            "command", "command, number 1 (after --) is empty: it may be a program", "-- COMMAND..."
+            "command",
+            "the first word of the command (after --) is empty: it must be a program",
+            "-- COMMAND...",
         )
     if any("\0" in word for word in (*request.command, *request.env, *request.env.values())):
-        yield FieldFault("", "a command or an environment variable holds a zero byte", "leave it out")
+        yield FieldFault("", "a command or an environment variable contains a null byte", "remove it")
     for name in request.env:
         if not name or "=" in name:
-            yield FieldFault("env", f"{name[:40]!r} cannot name an environment variable", "--env NAME=VALUE")
+            yield FieldFault(
+                "env", f"{name[:40]!r} is not a valid environment variable name", "--env NAME=VALUE"
+            )
 
 
 def _generated_name(request: SubmitRequest, workload_id: str) -> str:
@@ -149,15 +159,15 @@ def output_faults(request: SubmitRequest) -> Iterator[FieldFault]:
     """Yield a refusal for each fault of ``outputs`` and ``outputs_keep_s``."""
     if not request.outputs:
         if request.outputs_keep_s:
-            detail = "outputs_keep (--outputs-keep) is for outputs, and there are none"
-            yield FieldFault("outputs_keep_s", detail, "name the files in  outputs  (--outputs PATH)")
+            detail = "outputs_keep (--outputs-keep) requires outputs"
+            yield FieldFault("outputs_keep_s", detail, "list the files in  outputs  (--outputs PATH)")
         return
     if request.mode not in {None, Mode.BATCH} or request.restart is RestartPolicy.ALWAYS:
-        detail = "outputs (--outputs) is for tasks that end, and this workload keeps running"
-        yield FieldFault("outputs", detail, "mode: batch; other workloads keep their files in volumes")
+        detail = "outputs (--outputs) applies only to tasks, but this workload keeps running"
+        yield FieldFault("outputs", detail, "set mode: batch, or keep the files in a volume")
     for number, path in enumerate(request.outputs):
         other = next((one for one in request.outputs[:number] if overlap(place_of(one), place_of(path))), "")
-        repeated = (f"which overlaps {other[:80]!r}", "name each file or folder once") if other else None
+        repeated = (f"which overlaps {other[:80]!r}", "list each file or folder only once") if other else None
         if fault := _wrong_form(path, request) or _wrong_place(path, request) or repeated:
             yield FieldFault(
                 f"outputs.{number}", f"outputs (--outputs) has {path[:80]!r}, {fault[0]}", fault[1]
@@ -168,11 +178,11 @@ def _wrong_form(path: str, request: SubmitRequest) -> tuple[str, str] | None:
     """Return why a text is no path of an output, with advice."""
     if place_of(path) == "/" or ".." in path.split("/") or any(ord(letter) < 32 for letter in path):
         return (
-            "which is not a file or folder below the task's directory",
+            "which is not a file or folder inside the task's directory",
             "write model.pt, or out for a folder",
         )
     if "*" in path or "?" in path:
-        return "and patterns are not expanded", "write the files into one folder, and name that"
+        return "but wildcards are not supported", "write the files into one folder, and list that folder"
     if path.startswith("~/") or (path.startswith("/") and not request.kind.needs_engine):
         return "which is not relative to the task's directory", "write model.pt, or out for a folder"
     return None
@@ -183,21 +193,26 @@ def _wrong_place(path: str, request: SubmitRequest) -> tuple[str, str] | None:
     place, volumes = place_of(path), [place_of(volume.path) for volume in request.volumes]
     if not request.kind.needs_engine:
         is_shared = any(overlap(place, volume) for volume in volumes)
-        return ("which overlaps a volume", "write it beside the volume") if is_shared else None
+        return ("which overlaps a volume", "write the output outside the volume") if is_shared else None
     on_disk = [*volumes, *map(place_of, disk_scratch(request))]
     is_read_only = request.isolation is Isolation.STRICT or (
         request.container and request.container.read_only
     )
-    advice = "write it into a directory of  scratch  that  container: {scratch_on_disk: [...]}  names too"
+    advice = (
+        "write the output to a  scratch  directory that is also listed in  container: {scratch_on_disk: "
+        "[...]}"
+    )
     if not path.startswith("/"):  # the image has the working directory
         return (
-            ("and the container may write only to memory", advice) if is_read_only and not on_disk else None
+            ("but the container can write only to in-memory folders", advice)
+            if is_read_only and not on_disk
+            else None
         )
     if any(overlap(place, place_of(folder.path)) for folder in request.folders or ()):
-        return "which overlaps a folder of the node", "write it beside the folder"
+        return "which overlaps a host folder", "write the output outside the host folder"
     in_memory = is_read_only or any(is_in(place, place_of(one)) for one in (*_IN_MEMORY, *request.scratch))
     if in_memory and not any(is_in(place, folder) for folder in on_disk):
-        return "which is not on disk, and ends with the container", advice
+        return "which is in memory, and is lost when the container exits", advice
     return None
 
 
@@ -210,10 +225,12 @@ def variable_faults(
     """Yield a fault for each name that no variable can have, or that ``env`` has ``taken``."""
     for name in names:
         if "=" in name or "\0" in name:
-            detail = f"{owner} has {name[:40]!r}, which cannot name an environment variable"
+            detail = f"{owner} has {name[:40]!r}, which is not a valid environment variable name"
             yield FieldFault(field, detail, "a name such as DB_PASSWORD")
         elif name in taken:
-            yield FieldFault(field, f"{owner} has {name[:40]}, which env has too", "leave one of them out")
+            yield FieldFault(
+                field, f"{owner} sets {name[:40]}, which is also set in env", "remove one of them"
+            )
 
 
 def step_faults(request: SubmitRequest) -> Iterator[FieldFault]:
@@ -222,7 +239,9 @@ def step_faults(request: SubmitRequest) -> Iterator[FieldFault]:
     for position, (written, step) in enumerate(zip(request.before or (), request.steps(), strict=True)):
         field, owner = f"before.{position}", f"step {step.name}"
         if step.name in names:
-            yield FieldFault(field, f"before has two steps with the name {step.name}", "name each once")
+            yield FieldFault(
+                field, f"before has two steps with the name {step.name}", "give each step a unique name"
+            )
         names.add(step.name)
         yield from variable_faults(step.env, (), f"{field}.env", f"env of {owner}")
         yield from variable_faults(step.secret_env, step.env, f"{field}.secret_env", f"secret_env of {owner}")
@@ -236,24 +255,31 @@ def _problems(step: Step, request: SubmitRequest) -> Iterator[tuple[str, str, st
     if not (program[0].strip() if program else step.image):
         yield "command", "has nothing to run", "command: [./migrate]"
     if any("\0" in word for word in (*program, *step.env.values())):
-        yield "command", "holds a zero byte in its command or a variable", "leave it out"
+        yield "command", "contains a null byte in its command or in a variable", "remove it"
     if request.kind is not Kind.CONTAINER:
         for name in _OF_CONTAINERS:
             if getattr(step, name):
                 yield (
                     name,
-                    f"has {name}, which is for containers, and this is a {request.kind}",
-                    "leave it out",
+                    f"has {name}, which applies only to containers, but this workload is a {request.kind}",
+                    "remove it",
                 )
         return
     if step.user and is_root(step.user) and (step.never_root or request.isolation is Isolation.STRICT):
         rule = "never_root" if step.never_root else "isolation: strict"
-        yield "user", f"runs as root, and with {rule} no container starts as root", "user: 1000"
+        yield "user", f"runs as root, but {rule} does not allow containers to start as root", "user: 1000"
     paths = (*(volume.path for volume in request.volumes), *(folder.path for folder in request.folders or ()))
     sources = set(map(from_root, (*paths, *request.scratch)))
     for path, source in (step.mounts or {}).items():
         if from_root(source) not in sources:
-            detail = f"mounts {source[:80]!r}, where the workload has no volume, folder or scratch directory"
+            detail = (
+                f"mounts {source[:80]!r}, but the workload has no volume, host folder or scratch directory "
+                "at that path"
+            )
             yield "mounts", detail, f"scratch: [{source[:80]}]"
         if {"", ".", ".."} & {*from_root(path).split("/")[1:]}:
-            yield "mounts", f"mounts at {path[:80]!r}: it may be a folder", "/work"
+            yield (
+                "mounts",
+                f"mounts at the invalid path {path[:80]!r}: it must be a folder, without . or ..",
+                "/work",
+            )

@@ -51,7 +51,9 @@ def filled(
         parts.append(text[at:begin])
         match = _SIGN.match(text, begin)
         if match is None and text.startswith("${", begin):
-            raise NotSetError("a  ${  in it names no variable; the characters themselves are written  $${")
+            raise NotSetError(
+                "${  is not followed by a variable name; to write these characters literally, use  $${"
+            )
         if match is None:
             parts.append("$")
             at = begin + 1
@@ -80,7 +82,7 @@ def _chosen(name: str, sign: str, alternative: str, variables: Mapping[str, str]
     if is_there:
         return None
     if "?" in sign:
-        raise NotSetError(f"the variable {name} has to be set", name, alternative[:200])
+        raise NotSetError(f"the variable {name} must be set", name, alternative[:200])
     return alternative
 
 
@@ -92,8 +94,10 @@ def _end(text: str, at: int) -> int:
         if not depth:
             return match.start()
         if depth > MOST_DEPTH:
-            raise TooLargeError(f"more than {MOST_DEPTH} variables lie in each other's defaults: use fewer")
-    raise NotSetError("a brace behind  $  is not closed")
+            raise TooLargeError(
+                f"variable defaults are nested more than {MOST_DEPTH} levels deep: use fewer levels"
+            )
+    raise NotSetError("a brace after  $  is not closed")
 
 
 def variables_in(

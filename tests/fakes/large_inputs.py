@@ -89,7 +89,7 @@ LARGE: dict[str, tuple[Callable[[], Files], str]] = {
     ),
     "many services": (
         lambda: {"compose.yaml": "services:\n" + numbered("  s#: {image: a, depends_on: [s+]}", range(2000))},
-        "one file may have 200",
+        "but the limit is 200",
     ),
     "manifests of aliases": (
         lambda: {f"f{number}.yaml": f"apiVersion: v1\nkind: ConfigMap\n{_ALIASES}" for number in range(100)},

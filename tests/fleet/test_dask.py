@@ -203,7 +203,9 @@ with SwarmCluster(2, memory="300m", dashboard=False, env=env) as cluster, cluste
 
 def test_a_task_that_needs_too_much_memory_fails_and_the_cluster_goes_on(client: Client) -> None:
     done = client.run(OUT_OF_MEMORY, timeout_s=150)
-    advice = 'ran out of memory at its limit of 300 MB; next: give workers more, as in memory="600m"'
+    advice = (
+        'ran out of memory at its limit of 300 MB; next: give the workers more memory, as in memory="600m"'
+    )
     assert (done.stdout.split()[1:], advice in done.stderr) == (["KilledWorker", "1"], True), done.stderr
 
 
@@ -260,11 +262,11 @@ def test_workers_beyond_the_nodes_room_wait_and_the_others_work(fleet: Fleet, cl
         print(len(client.nthreads()), client.submit(abs, -1).result())
     """
     done = client.run(program)
-    assert (done.stdout, "waits for a node" in done.stderr) == ("2 1\n", True), done.stderr
+    assert (done.stdout, "is waiting for a node" in done.stderr) == ("2 1\n", True), done.stderr
 
 
 def test_what_cannot_start_says_why(fleet: Fleet, client: Client) -> None:
-    assert "no node fits a worker with 1000 MB of memory and 8 GPUs" in refusal(
+    assert "no node can run a worker with 1000 MB of memory and 8 GPUs" in refusal(
         client, "resources={'gpus': 8}"
     )
     assert "Dask itself needs 100 MB" in refusal(client, "1, memory='30m'")
@@ -299,7 +301,7 @@ def test_a_firewall_before_published_ports_is_named(
 ) -> None:
     with firewall(fleet, sender):
         said = refusal(client, "1, constraints=['name==left'], dashboard=False")
-    assert (f"{words} cannot reach" in said, "open the TCP ports 20000 to 29999" in said) == (True, True)
+    assert (f"{words} cannot reach" in said, "open TCP ports 20000 to 29999" in said) == (True, True)
 
 
 STEPS = """

@@ -196,7 +196,7 @@ def test_one_coordinator_under_up_goes_back_with_its_database_or_stays_and_loses
         world.wait_state("here", "ready", 120)
 
         code, said = update(world, release(world, "9.3.0", MIGRATES_AND_CRASHES))
-        assert (code, f"it rolled back to {__version__}" in said) == (1, True)
+        assert (code, f"the coordinator rolled back to {__version__}" in said) == (1, True)
         assert (versions(world), format_of(world.cluster_dir)) == ([__version__], FORM)
 
         with writing(world):

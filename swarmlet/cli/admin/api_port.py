@@ -25,7 +25,7 @@ def add_api(parser: Parser) -> None:
 def api_port(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Open or close the port at once; the coordinator remembers it."""
     if args.state == "off" and args.address:
-        raise usage_error("api off takes no address", "stratoswarm cluster api off")
+        raise usage_error("api off does not accept an address", "stratoswarm cluster api off")
     return switch_api(api, None if args.state == "off" else args.address or "0.0.0.0", render)  # noqa: S104
 
 
@@ -36,14 +36,14 @@ def switch_api(api: Api, address: str | None, render: Renderer) -> Exit:
     )
     if port.endpoints:
         who = (
-            "only programs of its own machine"
+            "only programs on the coordinator's machine"
             if is_loopback(parse_address(port.endpoints[0]).host)
             else "other machines"
         )
-        render.out(f"{who} reach the cluster at {', '.join(port.endpoints)}")
+        render.out(f"{who} can reach the cluster at {', '.join(port.endpoints)}")
         render.say("every remote user needs a token; next: stratoswarm users invite NAME")
     else:
-        render.out("only this machine uses the cluster; devices stay connected")
+        render.out("the API port is closed: only this machine can manage the cluster; nodes stay connected")
     if port.note:
         render.warn(port.note)
     return Exit.DONE

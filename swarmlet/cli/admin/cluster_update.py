@@ -56,10 +56,15 @@ def add_update(parser: Parser) -> None:
         "release",
         nargs="?",
         metavar="ARCHIVE|FOLDER",
-        help="a release's archive, or a folder with its programs (default: the folder of this program)",
+        help="a release archive, or a folder with the release's programs (default: the folder of this "
+        "program)",
     )
     add("--no-nodes", action="store_true", help="update only the coordinators")
-    add("--dry-run", action="store_true", help="check the release, say what would happen, and change nothing")
+    add(
+        "--dry-run",
+        action="store_true",
+        help="check the release and show what would happen, without changing anything",
+    )
     node_update.add_waves(parser)
     parser.set_defaults(run=update)
 
@@ -82,9 +87,12 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     try:
         _update_all(api, request, render)
     except KeyboardInterrupt:
-        render.warn("a coordinator that restarts finishes by itself; for the rest, run this command again")
+        render.warn(
+            "a coordinator that is already restarting finishes its update; to update the rest, run this "
+            "command again"
+        )
         raise
-    render.say(f"every coordinator has {version}" + ("" if names else " or a higher version already"))
+    render.say(f"every coordinator runs {version}" + ("" if names else " or a newer version already"))
     if is_higher(version, __version__):
         render.say(
             f"this stratoswarm program stays at version {__version__}; replace it to get the new commands too"
@@ -93,7 +101,7 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return Exit.DONE
     offered = api.agents.update(replace(nodes, dry_run=True)).version
     if is_higher(offered, version):
-        render.say(f"the nodes were not updated; to give them {offered}, run  stratoswarm nodes update")
+        render.say(f"the nodes were not updated; to update them to {offered}, run  stratoswarm nodes update")
         return Exit.DONE
     _wait(lambda: _ready_nodes(api) >= present, _NODES_S)
     view = api.agents.update(nodes)
@@ -169,11 +177,15 @@ def _check_nodes(api: Api, request: NodeUpdateRequest, *, is_first: bool) -> boo
 
 
 def _forecast(now: ProgramList, names: Sequence[str], version: str, *, has_nodes: bool) -> str:
-    order = ", then ".join(
-        name if name in now.programs else f"{name} (which does not answer)" for name in names
+    order = ", then ".join(name if name in now.programs else f"{name} (not responding)" for name in names)
+    coordinators = (
+        f"{version} would be installed on {order}"
+        if names
+        else f"no coordinator needs an update to {version}"
     )
-    coordinators = f"{version} would go to {order}" if names else f"no coordinator lacks {version}"
-    return f"nothing was changed; {coordinators}" + ("; the nodes would follow by waves" if has_nodes else "")
+    return f"nothing was changed; {coordinators}" + (
+        "; the nodes would then be updated in batches" if has_nodes else ""
+    )
 
 
 @contextlib.contextmanager
@@ -199,8 +211,8 @@ def _prepare(
     agents = {release.processor for release in request.releases if release.program == "swarmlet"}
     if missing := [processor for processor in PROCESSORS if processor not in agents]:
         render.warn(
-            f"the release has no agent for {' and '.join(missing)}: such devices cannot get their agent from"
-            " it"
+            f"the release has no agent for {' and '.join(missing)}: devices with that architecture cannot "
+            "install or update their agent from this release"
         )
     processors = {status.updates.processor for status in now.programs.values()}
     render.say(f"uploading {request.releases[0].version} to the coordinators")
@@ -246,7 +258,7 @@ def _update_all(api: Api, request: ProgramRequest, render: Renderer) -> None:
     while names := lacking(now := look(), request.releases[0].version):
         name = next((name for name in names if name in now.programs), None)
         if name is None:
-            raise error(Code.COORDINATOR_NEEDED, name=names[0], detail="it does not answer")
+            raise error(Code.COORDINATOR_NEEDED, name=names[0], detail="it is not responding")
         _update(api, now, name, request, render)
 
 
@@ -272,7 +284,7 @@ def _update(api: Api, now: ProgramList, name: str, request: ProgramRequest, rend
             Code.COORDINATOR_UPDATE_FAILED,
             name=name,
             version=version,
-            detail=f"it is not back after {limit_s:g} s",
+            detail=f"the coordinator did not come back within {limit_s:g} s",
         ),
     )
     render.out(name)
@@ -285,7 +297,7 @@ def _give_up_lead(api: Api, now: ProgramList, name: str, version: str, render: R
         raise error(
             Code.COORDINATOR_NEEDED,
             name=name,
-            detail=f"it is the leader, and {', '.join(others)} did not get {version} yet",
+            detail=f"it is the leader, and {', '.join(others)} must be updated to {version} first",
         )
     leader = let_lead(api)
     render.say(f"{leader} is the leader now")
@@ -309,7 +321,7 @@ def _is_kept(now: ProgramList, name: str, version: str, attempt: str) -> bool:
     if failed is not None and failed.attempt == attempt:
         if status.version == version:
             raise error(Code.COORDINATOR_CANNOT_GO_BACK, name=name, version=version, detail=failed.reason)
-        detail = f"it rolled back to {status.version}: {failed.reason}"
+        detail = f"the coordinator rolled back to {status.version}: {failed.reason}"
         raise error(Code.COORDINATOR_UPDATE_FAILED, name=name, version=version, detail=detail)
     behind = next((member.behind for member in now.group.items if member.name == name), None)
     return status.version == version and behind is not None and behind <= _NEAR

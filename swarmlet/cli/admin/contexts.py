@@ -28,7 +28,7 @@ def add_choice(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--context",
         metavar="NAME",
-        help=f"the cluster to use, as  stratoswarm context ls  shows it ({CONTEXT} does the same)",
+        help=f"the cluster to use, as listed by  stratoswarm context ls  (or set {CONTEXT})",
     )
 
 
@@ -62,7 +62,7 @@ def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError 
             from swarmlet.coordinator.host.exit_reason import read_end  # noqa: PLC0415 - rarely needed
 
             if end := read_end(Path(directory)):
-                detail = f"it ended because {end.what} ({end.code})"
+                detail = f"the coordinator exited because {end.what} ({end.code})"
                 return error(Code.COORDINATOR_NOT_RUNNING, path=socket, detail=detail, instead=end.next)
     return None
 
@@ -113,7 +113,7 @@ def _item(name: str, chosen: str) -> dict[str, Any]:
     """Return the facts of a context for the list."""
     item: dict[str, Any] = {"name": name, "chosen": name == chosen}
     if name == LOCAL:
-        return {**item, "cluster": "the one of this machine"}
+        return {**item, "cluster": "the cluster on this machine"}
     try:
         facts = context_files.read(name).facts
     except SwarmletError as failure:
@@ -132,7 +132,7 @@ def use(args: argparse.Namespace, render: Renderer) -> Exit:
     if args.name != LOCAL:
         context_files.read(args.name)
     context_files.choose(args.name)
-    render.out(f"commands use the context {args.name}")
+    render.out(f"commands now use the context {args.name}")
     return Exit.DONE
 
 

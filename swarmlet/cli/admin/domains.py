@@ -32,12 +32,15 @@ def add_on(parser: Parser) -> None:
     parser.add_argument(
         "node",
         nargs="?",
-        help="the node to which your router forwards ports 80 and 443 (default: the node that  up  started)",
+        help="the node to which your router forwards ports 80 and 443 (default: the node that was started "
+        "by  up)",
     )
     parser.add_argument(
         "--email", metavar="ADDRESS", help="the contact email address for the certificate authority"
     )
-    parser.add_argument("--authority", metavar="URL", help="an ACME directory, in place of Let's Encrypt")
+    parser.add_argument(
+        "--authority", metavar="URL", help="the URL of an ACME directory to use instead of Let's Encrypt"
+    )
     parser.add_argument(
         "--authority-root", metavar="FILE", help="the CA certificate for verifying the ACME server"
     )
@@ -53,7 +56,7 @@ def add_on(parser: Parser) -> None:
         type=_domains,
         help="serve these domains and their subdomains over plain HTTP, such as fritz.box (or none)",
     )
-    parser.add_argument("--image", help=f"the image of Caddy, 2.11.2 or newer (default: {IMAGE})")
+    parser.add_argument("--image", help=f"the Caddy image, version 2.11.2 or newer (default: {IMAGE})")
     parser.add_argument(
         "--program",
         metavar="PATH",
@@ -109,13 +112,17 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out("domains are on")
     _tell(listed, render)
     if listed.items:
-        render.say("next: stratoswarm domains  shows the domains, with their certificates")
+        render.say("next: stratoswarm domains  lists the domains and their certificates")
     return Exit.DONE
 
 
 def off(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Stop the proxy."""
-    render.out("domains are off; the certificates stay on their node" if turn_off(api) else "domains are off")
+    render.out(
+        "domains are off; the certificates are kept on the proxy's node"
+        if turn_off(api)
+        else "domains are off"
+    )
     return Exit.DONE
 
 
@@ -140,7 +147,7 @@ def _tell(listed: DomainList, render: Renderer) -> None:
     else:
         render.warn(proxy.why)
     if proxy is not None and not listed.items:
-        render.say("next: give a service  x-domain: shop.example.com  or  shop.local , and deploy it")
+        render.say("next: add  x-domain: shop.example.com  or  shop.local  to a service, and deploy it")
 
 
 def _listed(text: str) -> tuple[str, ...]:
@@ -152,7 +159,9 @@ def _networks(text: str) -> tuple[str, ...]:
 
     for word in _listed(text):
         if not is_network(word) or word.endswith("/0"):
-            why = "would let every visitor choose an address" if is_network(word) else "is not an IP address"
+            why = (
+                "would let any visitor fake their IP address" if is_network(word) else "is not an IP address"
+            )
             raise argparse.ArgumentTypeError(f"{word[:60]!r} {why}: write 192.168.1.5 or 173.245.48.0/20")
     return _listed(text)
 
@@ -173,6 +182,6 @@ def _certificate_in(path: str) -> str:
     except OSError as failure:
         raise usage_error(f"{path} cannot be read: {failure.strerror}", "--authority-root root.pem") from None
     if "BEGIN CERTIFICATE" not in text or "PRIVATE KEY" in text or len(text) > _MOST_ROOT:
-        detail = f"{path} must contain PEM certificates, of at most 16 KiB, and no key"
+        detail = f"{path} must contain only PEM certificates (at most 16 KiB), and no private key"
         raise usage_error(detail, "--authority-root root.pem")
     return text

@@ -21,7 +21,7 @@ from swarmlet.model.sizes import amount
 def add_push(parser: Parser) -> None:
     """Add the options of ``image push``."""
     add_common(parser)
-    parser.add_argument("image", metavar="IMAGE", help="an image of the container engine on this machine")
+    parser.add_argument("image", metavar="IMAGE", help="a local Docker or Podman image")
     parser.add_argument(
         "--engine",
         metavar="SOCKET",
@@ -53,7 +53,7 @@ def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise usage_error(detail, "give the image a name first:  docker tag IMAGE web")
     api.images.list()  # fails at once if the coordinator does not answer
     view = upload(api, render, started_socket(args.engine), [args.image], name)
-    render.out(f"{view.name} is in the cluster, for {', '.join(view.platforms)}")
+    render.out(f"pushed {view.name} to the cluster, for {', '.join(view.platforms)}")
     behind = sorted(
         item.name
         for item in api.workloads.list().items
@@ -63,7 +63,7 @@ def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     )
     if behind:
         runs = "runs" if len(behind) == 1 else "run"
-        render.say(f"{few(behind, 3)} still {runs} the image that had this name before")
+        render.say(f"{few(behind, 3)} still {runs} the previous image with this name")
         render.say(
             "next: to use the new image, run  stratoswarm deploy FILE  again; stop and rerun workloads that"
             " you started with  run"

@@ -32,9 +32,12 @@ def add_kubeconfig(parser: Parser) -> None:
     parser.add_argument(
         "--file",
         metavar="PATH",
-        help="the file to add to; - prints it (default: $KUBECONFIG, else ~/.kube/config)",
+        help="the kubeconfig file to update; - prints the configuration instead (default: $KUBECONFIG, else "
+        "~/.kube/config)",
     )
-    parser.add_argument("--name", metavar="NAME", help="the name of the entry (default: swarmlet-CLUSTER)")
+    parser.add_argument(
+        "--name", metavar="NAME", help="the name of the kubectl context (default: swarmlet-CLUSTER)"
+    )
     parser.add_argument("--address", metavar="HOST:PORT", help="the coordinator that kubectl connects to")
     parser.add_argument(
         "--user",
@@ -99,11 +102,11 @@ def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
     if not name and api.context:
         me = api.users.me()
         if me.role is not Granted.ADMIN and is_usual:
-            return api.way.token, f"kubectl has your own token ({me.role.value})"
+            return api.way.token, f"kubectl uses your own token (role: {me.role.value})"
         name = me.name
     elif not name and not is_usual:
         raise usage_error(
-            "--role, --exec and --on set the permissions of a user, and no user was named", "--user NAME"
+            "--role, --exec and --on set a user's permissions, so they require --user", "--user NAME"
         )
     elif not name:
         name = _ROBOT
@@ -123,11 +126,11 @@ def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
 def _path(given: str | None) -> Path:
     """Return the file whose current context kubectl reads first; a link stays a link."""
     listed = (entry for entry in os.environ.get("KUBECONFIG", "").split(os.pathsep) if entry)
-    return Path(os.path.expanduser(given or next(listed, "~/.kube/config"))).resolve()  # noqa: PTH111 - no error
+    return Path(os.path.expanduser(given or next(listed, ("~/.kube/config")))).resolve()  # noqa: PTH111 - no error
 
 
 def _unusable(path: Path, reason: str) -> SwarmletError:
-    return usage_error(f"{path} stays as it is: {reason}", "name another file with  --file PATH")
+    return usage_error(f"{path} was not changed: {reason}", "choose another file with  --file PATH")
 
 
 @contextlib.contextmanager

@@ -37,7 +37,9 @@ from swarmlet.tokens.access import (
     token_text,
 )
 
-WHOLE_COMMAND: Final = "stratoswarm users token  prints the whole command where the cluster has  --api"
+WHOLE_COMMAND: Final = (
+    "stratoswarm users token  prints the complete login command, if the cluster was started with  --api"
+)
 
 
 def add_login(parser: Parser) -> None:
@@ -47,18 +49,19 @@ def add_login(parser: Parser) -> None:
         "invitation",
         nargs="+",  # a mail may have broken it into lines
         metavar="INVITATION",
-        help="an invitation from  stratoswarm users invite , or with --server a token from  users token ; -"
-        " reads it from standard input",
+        help="an invitation from  stratoswarm users invite  or, with --server, a token from  users token  "
+        "(- reads it from standard input)",
     )
     parser.add_argument(
         "--server",
         metavar="HOST[:PORT]",
-        help="for a token: the cluster's addresses, with commas between them",
+        help="with a token: the cluster's addresses, separated by commas",
     )
     parser.add_argument(
         "--pin",
         metavar="SHA256",
-        help="for a token: the cluster's certificate authority, as  users token  printed it",
+        help="with a token: the fingerprint of the cluster's certificate authority, as printed by  users "
+        "token",
     )
     parser.add_argument(
         "--name", metavar="NAME", help="the name of the new context (default: the cluster's name)"
@@ -82,7 +85,7 @@ def login(args: argparse.Namespace, render: Renderer) -> Exit:
         render.warn("a STRATOSWARM_ environment variable selects another cluster in this shell")
         render.say(f"next: stratoswarm nodes ls --context {name}")
         return Exit.DONE
-    way_back = f"; for the cluster of this machine: stratoswarm context use {LOCAL}"
+    way_back = f"; to switch back to this machine's cluster: stratoswarm context use {LOCAL}"
     render.say(f"commands use this cluster from now on{way_back if portable.IS_LINUX else ''}")
     render.say("next: stratoswarm nodes ls")
     return Exit.DONE
@@ -166,10 +169,10 @@ def _read(text: str) -> Invitation:
     """
     text = (piped_text(read_pasted_invitation) if text == "-" else text).strip()
     if text.startswith("swarm_join_"):
-        detail = "that is the join token of a device, not an invitation"
+        detail = "this is a join token for a device, not a user invitation"
         raise usage_error(detail, "on the device:  swarmlet join --token TOKEN")
     if TOKEN in text:
-        detail = "that is a token, which does not say where its cluster is"
+        detail = "this is a user token, which does not include the cluster's address"
         raise usage_error(detail, f"add --server and --pin: {WHOLE_COMMAND}")
     invitation = read_pasted_invitation(text)
     if invitation is None or not invitation.endpoints:
@@ -201,7 +204,7 @@ def token_of(text: str) -> str:
     text = piped_text(pasted_token) if text == "-" else text
     if INVITATION in text:
         raise usage_error(
-            "an invitation already contains the address of its cluster", "leave --server and --pin out"
+            "an invitation already contains the address of its cluster", "remove --server and --pin"
         )
     token = pasted_token(text)
     if token is None:

@@ -59,16 +59,16 @@ def add_members(parser: Parser) -> None:
         choices=_ACTIONS,
         default="ls",
         metavar="ACTION",
-        help="ls: list coordinators; add: print the command that adds a coordinator; add NAME --votes-only:"
-        " let a node vote; remove NAME; replace OLD NEW: replace a member; handover [NAME]: change the"
-        " leader",
+        help="ls: list coordinators; add: print the command that adds a coordinator; add NAME --votes-only: "
+        "make a node a tiebreaker in leader elections; remove NAME; replace OLD NEW: replace a member; "
+        "handover [NAME]: change the leader",
     )
-    parser.add_argument("names", nargs="*", metavar="NAME", help="a coordinator, or a node that votes")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a coordinator, or a tiebreaker node")
     parser.add_argument(
         "--votes-only",
         action="store_true",
-        help="with add: let a node vote as a tiebreaker, so that two coordinators are enough; it stores"
-        " their log encrypted",
+        help="with add: make a node a tiebreaker in leader elections, so that two coordinators are enough; "
+        "the node stores an encrypted copy of the coordinators' log",
     )
     parser.add_argument("--yes", "-y", action="store_true", help="remove without asking")
     add_output(parser)
@@ -79,13 +79,17 @@ def members(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List or change the coordinators."""
     least, most, names = _NAMES[args.action]
     if not least <= len(args.names) <= most:
-        detail = "say which coordinator" if len(args.names) < least else f"{args.action} takes fewer names"
+        detail = (
+            "the name of a coordinator is missing"
+            if len(args.names) < least
+            else f"too many names for {args.action}"
+        )
         raise usage_error(detail, f"stratoswarm cluster members {args.action}{names}")
     if args.votes_only != (args.action == "add" and bool(args.names)):
         detail = (
-            "--votes-only takes the name of a node"
+            "--votes-only requires the name of a node"
             if args.votes_only
-            else "a node can be added only as a voter"
+            else "a node can be added only as a tiebreaker, with --votes-only"
         )
         hint = "stratoswarm cluster members add NAME --votes-only"
         raise usage_error(detail, hint)
@@ -129,22 +133,29 @@ def _let_vote(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(name)
     others = any(member.part is Part.ONLY_VOTES and member.name != name for member in coordinators.items)
     if is_odd(coordinators) or others:
-        render.say(f"{name} will vote only when a tiebreaker is needed: with two or four coordinators")
+        render.say(
+            f"{name} will vote in leader elections only when a tiebreaker is needed, that is, with two or "
+            "four coordinators"
+        )
     else:
-        render.say(f"{name} starts voting in a few seconds; to check: stratoswarm cluster members")
+        render.say(
+            f"{name} starts voting in leader elections in a few seconds; to check: stratoswarm cluster "
+            "members"
+        )
     return Exit.DONE
 
 
 def _add(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not api.coordinators.prepare_group().together:
-        render.say("the coordinator restarts to replicate its log; nodes reconnect within seconds")
+        render.say("the coordinator is restarting to turn on replication; nodes reconnect within seconds")
         _await_group(api)
     if all(user.name != _ROBOT for user in api.users.list().items):
         api.users.add(UserRequest(name=_ROBOT, kind=PrincipalKind.ROBOT, role=Granted.ADMIN))
     invitation, code = new_invitation(api, _ROBOT, INVITED_S)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
     render.say(
-        "run this on the other machine, once, within an hour; that machine gets all keys of the cluster:"
+        "run this command on the other machine within an hour; it works once, and gives that machine all "
+        "keys of the cluster:"
     )
     render.out(text if args.quiet else f"stratoswarm up --join {text}")
     return Exit.DONE
@@ -182,7 +193,7 @@ def _agree(args: argparse.Namespace, name: str, api: Api, render: Renderer) -> N
     """Ask before a coordinator is removed; a node that only votes has no data that it could read."""
     if args.yes or _only_votes(name, api):
         return
-    warning = f"{name} keeps a copy of everything, and of all keys: delete it there"
+    warning = f"{name} keeps a copy of the cluster's data and keys, which you should delete on that machine"
     command = shlex.join(["stratoswarm", "cluster", "members", args.action, *args.names, "--yes"])
     agree(warning, f"{warning}; remove it", command, api, render)
 
@@ -225,7 +236,7 @@ def let_lead(api: Api, name: str | None = None) -> str:
         raise error(
             Code.COORDINATOR_UNFIT,
             name=name,
-            why=f"it did not become ready, and {leader} is the leader; its log says why",
+            why=f"it did not become ready, so {leader} is the leader; check the coordinator's log",
         )
     return leader
 

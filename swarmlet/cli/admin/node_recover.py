@@ -23,16 +23,16 @@ from swarmlet.model.names import few
 def add_recover(parser: Parser) -> None:
     """Add the options of ``nodes recover``."""
     add_common(parser)
-    parser.add_argument("node", metavar="NODE", help="the node that is lost")
+    parser.add_argument("node", metavar="NODE", help="the lost node")
     parser.add_argument(
         "--to",
         default="",
         metavar="NODE",
-        help="restore on this node; by default on the best one for each app",
+        help="restore on this node (default: the best node for each app)",
     )
     add_app(parser, "recover only")
     parser.add_argument(
-        "--folder", default="", metavar="NAME", help="also look for backups in this folder that a node shares"
+        "--folder", default="", metavar="NAME", help="also look for backups in this host folder"
     )
     parser.add_argument("--dry-run", action="store_true", help="only check the backups, and show the plan")
     parser.add_argument("--yes", "-y", action="store_true", help="do not ask before restoring")
@@ -66,7 +66,7 @@ def _show(views: Sequence[RecoveryView], render: Renderer) -> None:
     def backup(view: RecoveryView) -> str:
         if view.made_ms is not None:
             return f"{instant(view.made_ms)}, {age(max(0, now_ms - view.made_ms))} old"
-        return "needs none" if view.state is RecoveryState.PLANNED else "-"
+        return "not needed" if view.state is RecoveryState.PLANNED else "-"
 
     rows = [
         [one.app, one.to or "-", backup(one), note] if not index else ["", "", "", note]
@@ -80,7 +80,13 @@ def _ask(node: str, planned: Sequence[RecoveryView], api: Api, render: Renderer)
     what = f"{few([one.app for one in planned], 5)} without {node}"
     if times := [one.made_ms for one in planned if one.made_ms is not None]:
         what += f", and lose the changes since {instant(min(times))}"
-    agree(f"this would start {what}", f"start {what}", f"bring {node} back, which loses nothing", api, render)
+    agree(
+        f"this would start {what}",
+        f"start {what}",
+        f"bring {node} back online instead, which loses no data",
+        api,
+        render,
+    )
 
 
 def _report(
@@ -100,5 +106,7 @@ def _report(
         detail = f"not recovered: {few(left, 10)}"
         raise error(Code.RECOVERY_INCOMPLETE, detail=detail, node=args.node, hint="see the notes above")
     if not args.app:
-        render.say(f"nothing waits for {args.node} any more; to remove it:  stratoswarm nodes rm {args.node}")
+        render.say(
+            f"no app depends on {args.node} any more; to remove the node:  stratoswarm nodes rm {args.node}"
+        )
     return code

@@ -37,13 +37,15 @@ _NEWS: Final = {
 def add_update(parser: Parser) -> None:
     """Add the options of ``nodes update``."""
     add_common(parser)
-    parser.add_argument("node", nargs="*", help="name, id or an unambiguous prefix (default: all nodes)")
+    parser.add_argument(
+        "node", nargs="*", help="the nodes to update, by name, ID or a unique prefix (default: all nodes)"
+    )
     add_waves(parser)
     instead = parser.add_mutually_exclusive_group()
     for flag, text in (
         ("dry-run", "show what would happen to each node, and change nothing"),
-        ("status", "show the progress of the update, or the result of the last one"),
-        ("stop", "stop the update; nodes that are already restarting finish theirs"),
+        ("status", "show the progress of the current update, or the result of the last update"),
+        ("stop", "stop the update; nodes that are already restarting still finish updating"),
         ("retry", "resume a halted or stopped update, and retry the nodes that failed or refused"),
     ):
         instead.add_argument(f"--{flag}", action="store_true", help=text)
@@ -109,7 +111,10 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     request = request_of(args, tuple(args.node))
     action = next((flag for flag in ("status", "stop", "retry") if getattr(args, flag)), None)
     if action is not None and request != NodeUpdateRequest():
-        detail = f"--{action} applies to the whole current update, and takes no nodes or options of a new one"
+        detail = (
+            f"--{action} applies to the whole current update, so it cannot be combined with node names or "
+            "other update options"
+        )
         raise usage_error(detail, f"stratoswarm nodes update --{action}")
     if action == "status":
         view = api.agents.status()
@@ -133,7 +138,10 @@ def follow(view: NodeUpdateView, api: Api, render: Renderer, *, wait: bool) -> N
         render.warn(note)
     if not wait or view.state is not UpdateState.RUNNING:
         return view
-    render.say(f"updating nodes to {view.version}; the update continues without this command: {_STATUS}")
+    render.say(
+        f"updating nodes to {view.version}; the update continues if you interrupt this command. To check on "
+        f"it: {_STATUS}"
+    )
     said = {node.node_uid: node for node in view.nodes if node.progress is Progress.UPDATED}
 
     def has_ended(now: NodeUpdateView) -> bool:
@@ -173,14 +181,14 @@ def conclude(view: NodeUpdateView, render: Renderer) -> Exit:
 def summary(view: NodeUpdateView) -> str:
     """Return the state of an update in one line."""
     if view.state is UpdateState.NONE:
-        return f"there was no update of nodes yet; to give them {view.version}: stratoswarm nodes update"
+        return f"no node update has run yet; to update the nodes to {view.version}: stratoswarm nodes update"
     counts = ", ".join(f"{count} {progress}" for progress, count in view.counts.items() if count)
     away = "; nodes that are offline are updated when they return" if view.counts[Progress.AWAY] else ""
     retry = "to continue: stratoswarm nodes update --retry"
     how = {
-        UpdateState.PLANNED: f"was not begun ({counts}){view.reason and f'; it {view.reason}'}",
-        UpdateState.RUNNING: f"is under way ({counts}); to see how far it is: {_STATUS}",
-        UpdateState.WAITING: f"{view.reason}; nodes download it until then ({counts})",
+        UpdateState.PLANNED: f"was not started ({counts}){view.reason and f'; it {view.reason}'}",
+        UpdateState.RUNNING: f"is in progress ({counts}); to see the progress: {_STATUS}",
+        UpdateState.WAITING: f"{view.reason}; until then, nodes only download the new version ({counts})",
         UpdateState.HALTED: f"is halted by {view.reason} ({counts}); {retry}",
         UpdateState.STOPPED: f"is stopped ({counts}); {retry}",
         UpdateState.DONE: f"is done ({counts}){away}",

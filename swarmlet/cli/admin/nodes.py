@@ -43,7 +43,7 @@ def add_ls(parser: Parser) -> None:
         "--watch",
         "-w",
         action="store_true",
-        help="refresh the list whenever it changes",
+        help="keep refreshing the list as it changes",
     )
     parser.add_argument(
         "--where",
@@ -72,7 +72,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_inspect(parser: Parser) -> None:
     """Add the options of ``nodes inspect``."""
     add_common(parser)
-    parser.add_argument("node", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", help="the name or ID (a unique prefix is enough)")
     add_output(parser)
     parser.set_defaults(run=inspect)
 
@@ -105,13 +105,16 @@ def _facts(node: NodeView) -> list[tuple[str, str]]:
         ("because", node.class_reason),
         (
             "hardware",
-            f"{hardware.cpu_model or 'unknown processor'}, {node.arch or '-'}, {hardware.device_type or '-'}",
+            (
+                f"{hardware.cpu_model or 'unknown architecture'}, {node.arch or '-'}, "
+                f"{hardware.device_type or '-'}"
+            ),
         ),
         ("cpu", percent_of(node.cpu_permille, node.cpu_cores)),
         ("memory", gigabytes(node.memory_used, node.memory_total)),
         ("temperature", temperature),
         ("limits", ", ".join(f"{key}={value:g}" for key, value in sorted(node.limits.items())) or "-"),
-        ("allowed", ", ".join(node.capabilities) or "processes, but no docker, gpu or device"),
+        ("allowed", ", ".join(node.capabilities) or "only processes, not docker, gpu or device"),
         ("enforced", _enforced(node)),
         ("metadata", _metadata(node)),
         ("containers", _engine(node)),
@@ -143,7 +146,7 @@ def _metadata(node: NodeView) -> str:
 def _python(node: NodeView) -> str:
     closed, glibc = node.profile.python_closed, library(node.profile.glibc or "")
     if closed:
-        return f"none for workloads: its {explained(closed)}"
+        return f"not available: {explained(closed)}"
     own = words(node.profile.python)
     return own if own.endswith(glibc) else f"{own}; the machine has {glibc}"
 
@@ -151,19 +154,21 @@ def _python(node: NodeView) -> str:
 def _engine(node: NodeView) -> str:
     engine, other = node.profile.container_engine, node.profile.container_architecture
     if node.engine_fix:
-        return f"it may not use {engine or 'its engine'}; next: {node.engine_fix}"
-    return f"{engine}, for {other}" if engine and other else engine or "no engine answers"
+        return (
+            f"the agent has no permission to use {engine or 'the container engine'}; next: {node.engine_fix}"
+        )
+    return f"{engine}, for {other}" if engine and other else engine or "no container engine is reachable"
 
 
 def _gpus(node: NodeView) -> str:
     gpus = node.profile.gpus or ()
-    closed = "" if "gpu" in node.capabilities or not gpus else "; its token did not allow gpu"
+    closed = "" if "gpu" in node.capabilities or not gpus else "; the node's join token did not allow gpu"
     return f"{spoken(gpus)}{closed}"
 
 
 def _joined(node: NodeView) -> str:
     if node.token == RETURNED:
-        return f"after the backup that was restored, and came back {instant(node.joined_ms)}"
+        return f"after the restored backup was made; reconnected {instant(node.joined_ms)}"
     by = f" with token {node.token[:12]}" if node.token else ""
     return f"{instant(node.joined_ms)}{by}"
 
@@ -173,7 +178,7 @@ def _peers(node: NodeView) -> str:
     if mesh is None:
         return "-"
     trip = "" if mesh.rtt_ms is None else f", {mesh.rtt_ms:.1f} ms from the coordinator"
-    reached = "" if mesh.udp else "; UDP does not reach it"
+    reached = "" if mesh.udp else "; not reachable over UDP"
     note = f" ({mesh.note})" if mesh.note else ""
     return f"{mesh.state} for {age(mesh.age_ms)} at {mesh.address}{trip}{reached}{note}"
 
@@ -195,7 +200,7 @@ def _enforced(node: NodeView) -> str:
 def add_rtt(parser: Parser) -> None:
     """Add the options of ``nodes rtt``."""
     add_common(parser)
-    parser.add_argument("node", help="the node that measures: name, id or an unambiguous prefix")
+    parser.add_argument("node", help="the node to measure from: its name or ID (a unique prefix is enough)")
     parser.add_argument("other", help="the node to measure the round-trip time to")
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=rtt)
@@ -219,7 +224,9 @@ def add_rm(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("node", nargs="+", help="the node's full name, or a prefix of its id")
     parser.add_argument(
-        "--block", action="store_true", help="also refuse its hardware until you run  stratoswarm nodes allow"
+        "--block",
+        action="store_true",
+        help="also block the device from joining again, until you run  stratoswarm nodes allow",
     )
     _add_leave_volumes(parser)
     parser.set_defaults(run=rm)
@@ -245,12 +252,13 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     if node.profile.volumes:
         names = ", ".join(f"{volume.name} of {volume.workload}" for volume in node.profile.volumes[:5])
         render.warn(
-            f"volumes stay on the node's disk ({names}); if it joins again, workloads that have no newer"
-            " data elsewhere reuse them"
+            f"these volumes stay on the node's disk: {names}. If the node joins again, their workloads "
+            "reuse them, unless they have newer data elsewhere"
         )
     if args.block:
         render.say(
-            f"the node's hardware cannot join again; to allow it: stratoswarm nodes allow {node.node_uid[:8]}"
+            "the device is blocked from joining again; to unblock it: stratoswarm nodes allow "
+            f"{node.node_uid[:8]}"
         )
 
 
@@ -265,14 +273,14 @@ def allow(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Allow the hardware of a removed node to join again, with a new token."""
     node = api.nodes.allow(args.node)
     render.out(node.name)
-    render.say(f"the hardware of {node.name} may join again, with a new token")
+    render.say(f"the device {node.name} can join again, with a new join token")
     return Exit.DONE
 
 
 def add_readmit(parser: Parser) -> None:
     """Add the options of ``nodes readmit``."""
     add_common(parser)
-    parser.add_argument("node", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", help="the name or ID (a unique prefix is enough)")
     parser.add_argument(
         "--allow",
         action=CommaList,
@@ -290,7 +298,7 @@ def readmit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     node = api.nodes.readmit(args.node, ReadmitRequest(allow=allow))
     render.out(node.name)
     granted = [name for name in node.capabilities if name != "exec"]
-    allowed = f"; the cluster may use its {', '.join(granted)}" if allow and granted else ""
+    allowed = f"; the node now has these permissions: {', '.join(granted)}" if allow and granted else ""
     render.say(f"{node.name} {readmitted(node.state)}{allowed}")
     if "exec" in allow:
         advice = error(Code.EXEC_NOT_ALLOWED, node=node.name).next
@@ -304,15 +312,15 @@ def readmitted(state: NodeState) -> str:
     """Return what a readmission means for a node in ``state``, as the end of a sentence."""
     if state is NodeState.READY:
         return "is already connected"
-    return "may come back without a token; if its agent runs, it does so within about a minute"
+    return "can reconnect without a token; if its agent is running, the node reconnects within about a minute"
 
 
 def add_rename(parser: Parser) -> None:
     """Add the options of ``nodes rename``."""
     add_common(parser)
-    parser.add_argument("node", metavar="OLD", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", metavar="OLD", help="the name or ID (a unique prefix is enough)")
     parser.add_argument(
-        "name", metavar="NEW", help="the new name: lowercase letters, digits and inner hyphens"
+        "name", metavar="NEW", help="the new name: lowercase letters and digits, with hyphens between them"
     )
     parser.set_defaults(run=rename)
 
@@ -326,9 +334,9 @@ def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.say(f"{node.was} is now {node.name}")
     if node.workloads:
         render.warn(
-            f"the rename changes where these workloads may run, because they name the node {node.was} or"
-            f" {node.name}: {', '.join(node.workloads)}; deploy them with the right name, or undo the"
-            f" rename:  stratoswarm nodes rename {node.name} {node.was}"
+            "the rename changes where these workloads can run, because they refer to the node as "
+            f"{node.was} or {node.name}: {', '.join(node.workloads)}; deploy them with the right name, or "
+            f"undo the rename:  stratoswarm nodes rename {node.name} {node.was}"
         )
     return Exit.DONE
 
@@ -336,7 +344,7 @@ def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_label(parser: Parser) -> None:
     """Add the options of ``nodes label``."""
     add_common(parser)
-    parser.add_argument("node", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", help="the name or ID (a unique prefix is enough)")
     parser.add_argument("labels", nargs="+", metavar="KEY=VALUE", help="set a label; KEY- removes it")
     parser.set_defaults(run=label)
 
@@ -372,7 +380,7 @@ def parse_labels(words: list[str]) -> dict[str, str | None]:
 def add_availability(parser: Parser, wanted: str) -> None:
     """Add the options of ``nodes cordon|drain|uncordon``."""
     add_common(parser)
-    parser.add_argument("node", nargs="+", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", nargs="+", help="the name or ID (a unique prefix is enough)")
     parser.set_defaults(run=set_availability, wanted=Availability(wanted), leave_volumes=False)
     if wanted == Availability.DRAINING:
         _add_leave_volumes(parser)
@@ -388,7 +396,7 @@ def set_availability(args: argparse.Namespace, api: Api, render: Renderer) -> Ex
         node = api.nodes.set_availability(name, request)
         render.out(node.name)
         notice = node.profile.cloud.notice if node.profile.cloud else ""
-        why = f"; it has a notice of interruption: {notice}" if notice else ""
+        why = f"; the node has received an interruption notice: {notice}" if notice else ""
         render.say(f"{node.name} is {node.availability}{why}")
         if args.wanted is Availability.DRAINING and (unfinished := _unfinished_work(api, node)):
             render.say(

@@ -14,7 +14,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.notifications import LONGEST_URL, ReceiverRequest, ReceiverView
 
-_ADD = "stratoswarm notify add NAME  asks for its URL, such as ntfys://ntfy.sh/TOPIC"
+_ADD = "stratoswarm notify add NAME  prompts for the receiver's URL, such as ntfys://ntfy.sh/TOPIC"
 
 
 def add_add(parser: Parser) -> None:
@@ -74,7 +74,7 @@ def _url(name: str) -> str:
     except (EOFError, OSError, UnicodeError):
         url = ""
     if len(url.strip().splitlines()) != 1:
-        raise usage_error("a receiver needs one URL, in one line", _ADD)
+        raise usage_error("a receiver needs exactly one URL, on a single line", _ADD)
     return url.strip()
 
 
@@ -99,7 +99,7 @@ def send_trials(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Send a trial to some receivers or to all; fail if one does not take it."""
     names = args.name or [one.name for one in api.receivers.list().items]
     if not names:
-        raise usage_error("the cluster has no receiver of notifications", _ADD)
+        raise usage_error("the cluster has no notification receivers", _ADD)
 
     def send(name: str) -> None:
         if why := api.receivers.send_trial(name).failure:

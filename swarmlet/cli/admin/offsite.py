@@ -41,7 +41,7 @@ def add_on(parser: Parser) -> None:
         "--folder",
         default="backups",
         metavar="NAME",
-        help="the shared folder that holds the backups (default: backups)",
+        help="the host folder that holds the backups (default: backups)",
     )
     parser.add_argument(
         "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
@@ -51,12 +51,13 @@ def add_on(parser: Parser) -> None:
         action="append",
         default=[],
         metavar="NAME",
-        help="also copy this shared folder of the same node (repeat for more)",
+        help="also copy this host folder from the same node (repeat for more)",
     )
     parser.add_argument(
         "--env-file",
         metavar="FILE",
-        help="restic's variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        help="a file with environment variables for restic, such as AWS_ACCESS_KEY_ID and "
+        "AWS_SECRET_ACCESS_KEY",
     )
     parser.add_argument("--ssh-key", metavar="FILE", help="the private key for SFTP")
     parser.add_argument(
@@ -73,9 +74,12 @@ def add_on(parser: Parser) -> None:
         "--sheet",
         default="recovery.txt",
         metavar="FILE",
-        help="the recovery sheet to write, or an earlier one (default: recovery.txt)",
+        help="the file for the recovery instructions and passwords; an existing recovery sheet is reused "
+        "(default: recovery.txt)",
     )
-    parser.add_argument("--image", default="", help=f"the image of restic, 0.17 or newer (default: {IMAGE})")
+    parser.add_argument(
+        "--image", default="", help=f"the restic image, version 0.17 or newer (default: {IMAGE})"
+    )
     parser.set_defaults(run=on)
 
 
@@ -88,7 +92,7 @@ def add_off(parser: Parser) -> None:
 def add_get(parser: Parser) -> None:
     """Add the options of ``offsite get``."""
     add_common(parser)
-    parser.add_argument("app", metavar="APP", help="the app")
+    parser.add_argument("app", metavar="APP", help="the app whose backup to download")
     parser.add_argument(
         "--before",
         metavar="TIME",
@@ -136,21 +140,27 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         api, offsite.Place(args.url, variables, Path(args.sheet)), settings, render, _ask_password
     )
     render.out(
-        f"{view.node} copies {', '.join(view.folders)} there after each backup, with a backup of the cluster"
+        f"after each backup, {view.node} copies {', '.join(view.folders)} and a backup of the cluster to "
+        "the repository"
     )
-    render.out(f"wrote {args.sheet}: keep it away from these machines. Without it nobody can restore")
+    render.out(
+        f"wrote {args.sheet}: store this file outside the cluster. The off-site copies cannot be restored "
+        "without it"
+    )
     render.say("an off-site copy starts now;  stratoswarm offsite  shows when it is done")
     return Exit.DONE
 
 
 def _ask_password() -> str:
-    return getpass.getpass("this repository exists; its password: ") if sys.stdin.isatty() else ""
+    return (
+        getpass.getpass("this repository already exists; enter its password: ") if sys.stdin.isatty() else ""
+    )
 
 
 def off(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Stop making copies."""
     api.offsite.turn_off()
-    render.out("off-site copies are off; those that were made stay")
+    render.out("off-site copies are off; existing copies are kept")
     return Exit.DONE
 
 
@@ -163,7 +173,7 @@ def get(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if (view := api.offsite.get()).on:
         render.say(f"looking for {app} in {view.repository}")
     name = offsite.download(api, request)
-    render.out(f"{name} is in {view.folders[0]} on {view.node}")
+    render.out(f"downloaded {name} to the host folder {view.folders[0]} on {view.node}")
     render.say(f"next: stratoswarm volume restore {name} --folder {view.folders[0]}")
     return Exit.DONE
 
@@ -173,6 +183,6 @@ def _unix_time(text: str) -> int:
         moment = datetime.fromisoformat(text)
     except ValueError:
         raise usage_error(
-            "--before takes a date, or a date and a time", "--before 2026-12-01T18:00"
+            "--before must be a date, or a date and a time", "--before 2026-12-01T18:00"
         ) from None
     return max(0, int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()))

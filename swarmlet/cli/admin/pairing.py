@@ -26,7 +26,7 @@ def add_discovery(parser: Parser) -> None:
     """Add the options of ``cluster discovery``."""
     add_common(parser)
     parser.add_argument(
-        "state", choices=("on", "off"), help="whether devices without a token may ask to join"
+        "state", choices=("on", "off"), help="whether devices without a token can request to join"
     )
     parser.set_defaults(run=discovery)
 
@@ -38,14 +38,14 @@ def discovery(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out("on" if cluster.pairing else "off")
     if cluster.pairing:
         render.say(
-            "devices without a token may ask to join now; on the device run  swarmlet discover-and-join"
+            "devices without a token can now request to join; on the device, run  swarmlet discover-and-join"
         )
         render.say(
             "the device shows a code and waits for your approval: stratoswarm nodes pending, stratoswarm"
             " nodes approve CODE"
         )
     else:
-        render.say("devices need a join token now; the cluster refused those that waited for approval")
+        render.say("devices now need a join token; pending join requests were denied")
     return Exit.DONE
 
 
@@ -72,11 +72,13 @@ def pending(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             )
         elif pairings.on:
             render.say(
-                "no device waits for approval; to ask to join, a device runs  swarmlet discover-and-join"
+                "no device is waiting for approval; to request to join, run this on the device:  swarmlet "
+                "discover-and-join"
             )
         else:
             render.say(
-                "devices without a token may not ask to join; to let them: stratoswarm cluster discovery on"
+                "devices without a token cannot request to join; to allow that: stratoswarm cluster "
+                "discovery on"
             )
     return Exit.DONE
 
@@ -136,9 +138,12 @@ def approve(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(name)
     if device.silent_ms > _SILENT_MS:
         render.warn(
-            f"{name} has been silent for {age(device.silent_ms)}: it may be gone, or show another code by now"
+            f"{name} has not been heard from for {age(device.silent_ms)}: the device may be offline, or may "
+            "show a different code by now"
         )
-    render.say(f"approved {name} at {device.seen}, which joins within seconds: stratoswarm nodes ls")
+    render.say(
+        f"approved {name} at {device.seen}; the device joins within seconds. To check: stratoswarm nodes ls"
+    )
     render.say(f"to undo that: stratoswarm cluster token revoke {device.token[:12]} --cascade")
     return Exit.DONE
 
@@ -169,7 +174,9 @@ def _compare(pairing: PairingView, render: Renderer) -> None:
     hint = "stratoswarm nodes approve CODE  with the code that the device shows"
     if not sys.stdin.isatty():
         raise usage_error(
-            "to approve a device by its ID, you have to compare the codes on the device and here", hint
+            "to approve a device by its ID, you must confirm that the device shows the same code; use a "
+            "terminal, or add --yes",
+            hint,
         )
     answer = render.ask(f"does {pairing.name} at {pairing.seen} show the code {pairing.code} ? [y/N] ")
     if answer.strip().lower() not in {"y", "yes"}:

@@ -29,7 +29,7 @@ def add(args: argparse.Namespace, render: Renderer) -> Exit:
     """Keep a build for later deployments."""
     build = python_builds.add(Path(args.file))
     render.say(
-        f"added Python {build.version} for {build.processor}: nodes get it with workloads that need it"
+        f"added Python {build.version} for {build.processor}: it is sent to nodes when a workload needs it"
     )
     return Exit.DONE
 

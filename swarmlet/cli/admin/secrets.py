@@ -24,7 +24,9 @@ def add_set(parser: Parser) -> None:
         "name", metavar="NAME", help="the name of the secret, which is also its file name in workloads"
     )
     parser.add_argument("argument", nargs="*", help=argparse.SUPPRESS)
-    parser.add_argument("--file", metavar="FILE", help="the file that holds the value (-, standard input)")
+    parser.add_argument(
+        "--file", metavar="FILE", help="the file that contains the value (- for standard input)"
+    )
     parser.add_argument(
         "--no-update",
         action="store_true",
@@ -43,7 +45,9 @@ def add_ls(parser: Parser) -> None:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``secret rm``."""
     add_common(parser)
-    parser.add_argument("name", nargs="+", metavar="NAME", help="a secret that no workload needs")
+    parser.add_argument(
+        "name", nargs="+", metavar="NAME", help="the secret to remove; no workload may be using it"
+    )
     parser.set_defaults(run=remove)
 
 
@@ -77,9 +81,9 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             "do not pass a secret as an argument: other users can see arguments, and your shell history"
             " keeps them"
         )
-        raise usage_error(detail, f"stratoswarm secret set {args.name}  asks for the value")
+        raise usage_error(detail, f"stratoswarm secret set {args.name}  prompts for the value")
     if args.argument and args.file not in {None, "-"}:
-        raise _unfit("both - and --file name the value")
+        raise _unfit("the value is given twice, with - and with --file")
     args.name = _without_address(args.name)
     value = _value(args.file, args.name)
     host = args.name.removeprefix(REGISTRY)
@@ -99,7 +103,10 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             " on"
         )
     elif not secret.used_by:
-        render.say(f"next: stratoswarm run --secret {secret.name} IMAGE, which finds it in $SWARM_SECRETS")
+        render.say(
+            f"next: stratoswarm run --secret {secret.name} IMAGE  provides the secret as a file in "
+            "$SWARM_SECRETS"
+        )
     return Exit.DONE
 
 
@@ -129,7 +136,7 @@ def _value(path: str | None, name: str) -> bytes:
     if not value:
         raise _unfit("the value is empty")
     if len(value) > MOST_SECRET:
-        raise _unfit(f"the value has more than the {MOST_SECRET} bytes that a secret may have")
+        raise _unfit(f"the value is larger than {MOST_SECRET} bytes, the limit for a secret")
     return value
 
 

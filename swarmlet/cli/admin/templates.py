@@ -99,7 +99,7 @@ def use(args: argparse.Namespace, render: Renderer) -> Exit:
         detail = (failure.strerror or str(failure)).lower()
         raise error(Code.DATA_DIR_UNWRITABLE, path=str(folder), detail=detail) from failure
     render.out(str(folder))
-    render.say(f"next: read {folder / 'README.md'}, change {folder / _FILE}, then")
+    render.say(f"next: read {folder / 'README.md'}, edit {folder / _FILE}, then run")
     render.say(f"  stratoswarm deploy {shlex.quote(str(folder / _FILE))}")
     return Exit.DONE
 

@@ -25,8 +25,9 @@ from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
 
 _NO_AGENTS = (
-    "for a join command that also installs the agent, install the coordinator with  make install,  or put the"
-    " files swarmlet-PROCESSOR and their .sig (of a release, or of  make programs) in STRATOSWARM_AGENTS_DIR"
+    "to get a join command that also installs the agent, install the coordinator with  make install,  or put "
+    "the agent programs (swarmlet-PROCESSOR and their .sig files, from a release or from  make programs) in "
+    "STRATOSWARM_AGENTS_DIR"
 )
 _LOW_DATA = f"{low_data.LABEL}=true"
 _TOKENS = listing.ItemKind(
@@ -87,7 +88,7 @@ def add_create(parser: Parser) -> None:
         help="admit devices only from this network (repeat for more)",
     )
     parser.add_argument(
-        "--name", default="", metavar="PATTERN", help="admit only nodes with this name; * stands for any text"
+        "--name", default="", metavar="PATTERN", help="admit only nodes with this name; * matches any text"
     )
     parser.add_argument(
         "--endpoint",
@@ -208,13 +209,13 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
     render.out(f"Expires: {instant(minted.expires_ms)}")
     render.say("")
     if minted.installer is None:
-        render.say("on the device run one of these:")
+        render.say("run one of these commands on the device:")
     else:
-        render.say(f"on a device with Linux ({', '.join(minted.installer.processors)}) paste this line:")
+        render.say(f"on a Linux device ({', '.join(minted.installer.processors)}), run this join command:")
         render.say(f"  {join_command.curl(minted.installer, token)}")
         render.say("if the device has no curl:")
         render.say(f"  {join_command.wget(minted.installer, token)}")
-        render.say("if the device has swarmlet or Docker, one of these works too:")
+        render.say("if the device already has swarmlet or Docker, you can run one of these instead:")
     render.say(f"  swarmlet join --token {token}")
     socket = "docker" in minted.allow
     render.say(f"  {recipes.DOCKER_RUN} \\")
@@ -222,12 +223,15 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
         render.say(f"    -v {recipes.SOCKET_MOUNT} \\")
     render.say(f"    {published.image()} join --token {token}")
     if not published.is_published():
-        render.say("  (this build is not published:  make image  builds that image)")
+        render.say("  (the image of this build is not published; to build it, run  make image)")
     if socket:
         render.say(
             f"  (the token allows containers, so the agent gets Docker's socket: {recipes.SOCKET_MEANS})"
         )
-    render.say(f"to keep the token in a file, ready to paste: --output {' | '.join(recipes.RECIPES)}")
+    render.say(
+        "for a ready-made configuration that keeps the token in a file, add: --output "
+        f"{' | '.join(recipes.RECIPES)}"
+    )
     if minted.installer is None:
         render.say(_NO_AGENTS)
     render.say(_revocable(minted))
@@ -245,12 +249,14 @@ def lines(minted: MintedView, token: str) -> dict[str, str]:
 
 def _revocable(minted: MintedView) -> str:
     devices = _devices(minted)
-    return f"the token admits {devices}; to revoke it: stratoswarm cluster token revoke {minted.jti[:12]}"
+    return (
+        f"the token is valid for {devices}; to revoke it: stratoswarm cluster token revoke {minted.jti[:12]}"
+    )
 
 
 def _devices(minted: MintedView) -> str:
     if minted.replaces:
-        return f"one device in place of {minted.replaces}"
+        return f"one device, which replaces {minted.replaces}"
     devices = "one device" if minted.max_uses == 1 else f"{minted.max_uses} devices"
     return f"{devices} at a time" if minted.ephemeral else devices
 
@@ -324,7 +330,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_inspect(parser: Parser) -> None:
     """Add the options of ``token inspect``."""
     add_common(parser)
-    parser.add_argument("id", help="token id or an unambiguous prefix")
+    parser.add_argument("id", help="the token's ID (a unique prefix is enough)")
     add_output(parser)
     parser.set_defaults(run=inspect)
 
@@ -344,8 +350,10 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_revoke(parser: Parser) -> None:
     """Add the options of ``token revoke``."""
     add_common(parser)
-    parser.add_argument("id", help="token id or an unambiguous prefix")
-    parser.add_argument("--cascade", action="store_true", help="also remove every node that joined with it")
+    parser.add_argument("id", help="the token's ID (a unique prefix is enough)")
+    parser.add_argument(
+        "--cascade", action="store_true", help="also remove every node that joined with this token"
+    )
     parser.set_defaults(run=revoke)
 
 
@@ -355,11 +363,14 @@ def revoke(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(token.jti)
     removed = len(token.nodes) if args.cascade else 0
     render.say(
-        f"the token {token.jti[:12]} admits no more devices"
+        f"the token {token.jti[:12]} is revoked, so no more devices can join with it"
         + (f"; {removed} node(s) removed" if removed else "")
         + ("; its nodes are removed" if args.cascade and token.ephemeral else "")
     )
     if token.nodes and not args.cascade:
         names = ", ".join(node.name for node in token.nodes)
-        render.say(f"these nodes joined with the token and stay: {names}; to remove them too, add --cascade")
+        render.say(
+            f"these nodes joined with the token and stay in the cluster: {names}; to remove them too, add "
+            "--cascade"
+        )
     return Exit.DONE

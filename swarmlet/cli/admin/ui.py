@@ -78,14 +78,14 @@ def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             raise usage_error(f"--{option} needs --link", "stratoswarm ui --link")
     cluster = api.cluster.get()  # a failure is printed here, not in the browser
     with _listener(args.port) as listener:
-        render.say(f"the dashboard of {cluster.name}; end it with Ctrl+C")
+        render.say(f"serving the dashboard of {cluster.name}; press Ctrl+C to stop")
         asyncio.run(_serve(listener, api, render, is_opened=not args.no_browser))
     return Exit.DONE
 
 
 def _listener(port: int) -> socket.socket:
     if not 0 <= port < 65536:
-        raise usage_error(f"--port {port}: a port is a number from 1 to 65535", "--port 8088")
+        raise usage_error(f"--port {port}: a port must be a number from 1 to 65535", "--port 8088")
     listener = portable.server_socket(socket.AF_INET)
     try:
         listener.bind((_HERE, port))
@@ -126,9 +126,12 @@ async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_open
             threading.Thread(target=webbrowser.open, args=(address(),), daemon=True).start()
         elif os.environ.get("SSH_CONNECTION"):
             tunnel = f"ssh -L {port}:{_HERE}:{port} {socket.gethostname()}"
-            render.say(f"from another machine: run  {tunnel}  there, then open the address there")
+            render.say(
+                f"to open the dashboard on another machine, run  {tunnel}  there, and then open the link in "
+                "that machine's browser"
+            )
         if sys.stdin is not None and sys.stdin.isatty():
-            render.say("press Enter for another address: each works once, within 10 minutes")
+            render.say("press Enter for a new link; each link works once, within 10 minutes")
             portable.on_enter(lambda: render.out(address()))
         with contextlib.suppress(asyncio.CancelledError):
             await asyncio.Event().wait()
@@ -148,14 +151,16 @@ def link(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     invitation, code = new_invitation(api, user.name, lasts_s)
     address = f"https://{invitation.endpoints[0]}/#i={base64.urlsafe_b64encode(code).decode().rstrip('=')}"
     render.say(
-        f"open this link on the other device, once, within an hour; it signs that browser in as {user.name}"
-        f" ({user.role.value}):"
+        "open this link on the other device within an hour; it works once, and signs that browser in as "
+        f"{user.name} ({user.role.value}):"
     )
     render.out(address)
     if not args.quiet:
         render.draw(drawing(address))
     if invitation.pin:
-        render.say("the browser warns of the cluster's own certificate: choose Advanced, then Proceed")
+        render.say(
+            "the browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed"
+        )
     render.say(f"to revoke that access: stratoswarm users rm {user.name}")
     return Exit.DONE
 

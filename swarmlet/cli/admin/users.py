@@ -30,8 +30,8 @@ from swarmlet.tokens.durations import length_of_time
 #: The names of the roles, as users type them.
 ROLES = tuple(role.value for role in Granted)
 _MEANING = (
-    "viewer sees everything but the values of environment variables and secrets, operator also runs, changes"
-    " and stops workloads, admin may do everything, scraper can only read metrics"
+    "viewer can see everything except the values of environment variables and secrets, operator can also "
+    "run, change and stop workloads, admin can do everything, scraper can only read metrics"
 )
 
 
@@ -47,7 +47,7 @@ def add_invite(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("name", metavar="NAME", help="the user's name, which also appears in the audit log")
     _add_role(parser, "--role", "required for a new user")
-    _add_scope(parser, "of the whole cluster")
+    _add_scope(parser, "the whole cluster")
     _add_life(parser, "365d", "how long the user stays logged in")
     parser.set_defaults(run=invite)
 
@@ -62,22 +62,23 @@ def add_token(parser: Parser) -> None:
     parser.add_argument(
         "--access",
         action="store_true",
-        help="print one line for STRATOSWARM_ACCESS instead: the token with the cluster's addresses",
+        help="print a value for STRATOSWARM_ACCESS instead, which combines the token with the cluster's "
+        "addresses",
     )
     parser.set_defaults(run=token)
 
 
 def add_token_options(parser: Parser, life: str) -> None:
     """Add the options for the rights of a new robot, and for the life of its token."""
-    _add_role(parser, "--role", "needed for a new name")
-    _add_scope(parser, "of the whole cluster")
+    _add_role(parser, "--role", "required for a new robot account")
+    _add_scope(parser, "the whole cluster")
     _add_life(parser, life, "how long the token is valid")
 
 
 def add_grant(parser: Parser) -> None:
     """Add the options of ``users grant``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="a user or a robot")
+    parser.add_argument("name", metavar="NAME", help="a user or a robot account")
     parser.add_argument("role", metavar="ROLE", choices=ROLES, help=_MEANING)
     _add_exec(parser)
     _add_scope(parser, "as before")
@@ -88,7 +89,7 @@ def add_grant(parser: Parser) -> None:
 def add_rm(parser: Parser) -> None:
     """Add the options of ``users rm``."""
     add_common(parser)
-    parser.add_argument("name", metavar="NAME", help="a user or a robot")
+    parser.add_argument("name", metavar="NAME", help="a user or a robot account")
     _add_yes(parser)
     parser.set_defaults(run=remove)
 
@@ -96,7 +97,7 @@ def add_rm(parser: Parser) -> None:
 def add_revoke(parser: Parser) -> None:
     """Add the options of ``users revoke``."""
     add_common(parser)
-    parser.add_argument("id", metavar="ID", help="the id of a token or an invitation, as  users ls  shows it")
+    parser.add_argument("id", metavar="ID", help="the ID of a token or an invitation, as listed by  users ls")
     parser.set_defaults(run=revoke)
 
 
@@ -118,8 +119,8 @@ def _add_scope(parser: Parser, usual: str) -> None:
         "--on",
         metavar="KEY=VALUE|all",
         type=_scope,
-        help="restrict the user to nodes with this label, and to the workloads of that scope; all means the"
-        f" whole cluster (default: {usual})",
+        help="restrict the user to nodes with this label and to their workloads; all means the whole "
+        f"cluster (default: {usual})",
     )
 
 
@@ -152,7 +153,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     render.emit(users, args.output, table=table, names=lambda: [user.name for user in users.items])
     if not users.items and args.output in {"table", "wide"}:
-        render.say("only this machine uses the cluster; next: stratoswarm users invite NAME --role operator")
+        render.say("the cluster has no remote users yet; next: stratoswarm users invite NAME --role operator")
     return Exit.DONE
 
 
@@ -190,7 +191,10 @@ def invite(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     user = known_or_new(api, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
     invitation, code = new_invitation(api, user.name, lasts_s)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
-    render.say(f"{user.name} ({user.role.value}) runs this on the other machine, once, within an hour:")
+    render.say(
+        f"send this command to {user.name} ({user.role.value}) to run on their machine; it works once, "
+        "within an hour:"
+    )
     render.out(text if args.quiet else f"stratoswarm login {text}")
     return Exit.DONE
 
@@ -223,10 +227,15 @@ def token(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.say(f"{user.name} ({user.role.value}) can use this token until {until}; it is not shown again")
     if credential.endpoints and not args.access:
         if sys.stdout.isatty():  # a script that captures the token may log all else
-            render.say(f"for Python and commands on another machine:  export STRATOSWARM_ACCESS={access}")
+            render.say(
+                "to use the token from Python or the command line on another machine:  export "
+                f"STRATOSWARM_ACCESS={access}"
+            )
         pin = f" --pin {credential.pin.hex()}" if credential.pin else ""
         servers = shlex.quote(",".join(credential.endpoints))
-        render.say("for commands on another machine, as in CI, with the token in the variable TOKEN:")
+        render.say(
+            "to log in on another machine, such as in CI, put the token in the variable TOKEN and run:"
+        )
         render.say(f'  echo "$TOKEN" | stratoswarm login - --server {servers}{pin}')
     render.say(f"to revoke it: stratoswarm users revoke {credential.credential_id}")
     return Exit.DONE
@@ -272,7 +281,9 @@ def grant(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     user = api.users.grant(args.name, request)
     inside = "may" if user.exec else "may not"
     where = f" on nodes with {user.scope}" if user.scope else ""
-    render.out(f"{user.name} has the role {user.role.value}{where} and {inside} go inside replicas")
+    render.out(
+        f"{user.name} has the role {user.role.value}{where} and {inside} use exec, cp and port-forward"
+    )
     return Exit.DONE
 
 
@@ -288,7 +299,10 @@ def _confirm_last_admin(args: argparse.Namespace, api: Api, render: Renderer) ->
     """Ask for consent before nobody can administer the cluster from another machine."""
     admins = [user.name for user in api.users.list().items if user.role is Granted.ADMIN]
     if admins == [args.name] and not args.yes:
-        left = "only root and the coordinator's user, on its machine, can administer the cluster after this"
+        left = (
+            "after this, only root and the coordinator's user can administer the cluster, on the "
+            "coordinator's machine"
+        )
         warning = f"{args.name} is the last administrator: {left}"
         agree(warning, f"{warning}; continue", "stratoswarm users invite NAME --role admin", api, render)
 

@@ -37,7 +37,7 @@ def add_backup(parser: Parser) -> None:
         help="a new file, or a folder in which to create one (default: the current folder)",
     )
     parser.add_argument(
-        "--folder", metavar="NAME", help="write the backup to this shared folder on a node instead"
+        "--folder", metavar="NAME", help="write the backup to this host folder on a node instead"
     )
     parser.add_argument(
         "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
@@ -75,7 +75,9 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
         deleted, protected = backup_folder.prune(str(path.parent), path.name, args.keep or 0, plan.backed_up)
     render.out(str(path))
-    render.say(f"backed up {plan.name} ({amount(size)}, verified); the file holds its passwords too")
+    render.say(
+        f"backed up {plan.name} ({amount(size)}, verified); the file also contains the app's passwords"
+    )
     for warning in plan.warnings:
         render.warn(warning)
     if protected:
@@ -99,12 +101,17 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
     if args.keep is not None and args.keep < 1:
         raise usage_error("--keep 0 would delete the new backup too", "--keep 7")
     if args.folder and args.target:
-        raise usage_error(f"{args.target} is on this machine, and --folder on a node", "name one of them")
+        raise usage_error(
+            f"both a local path ({args.target}) and a host folder (--folder) were given as the destination",
+            "specify only one of them",
+        )
     if args.folder and "/" in args.folder:
         hint = f"stratoswarm volume backup {args.app} {args.folder}  writes to this machine"
-        raise usage_error("--folder needs the name of a shared folder, not a path", hint)
+        raise usage_error("--folder needs the name of a host folder, not a path", hint)
     if args.node and not args.folder:
-        raise usage_error("--node names the node that shares a folder", "add  --folder NAME")
+        raise usage_error(
+            "--node requires --folder: it selects the node that shares the host folder", "add  --folder NAME"
+        )
 
 
 def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
@@ -122,15 +129,19 @@ def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
             if target == "-"
             else f"{path} already exists"
         )
-        raise usage_error(detail, "name a new file, or a folder")
+        raise usage_error(detail, "specify a new file, or a folder")
     if path.suffix.lower() in _COMPRESSED:
         plain = path.with_name(f"{path.stem.removesuffix('.tar')}.tar")
         hint = f"stratoswarm volume backup {args.app} {shlex.quote(str(plain))}  and compress that afterwards"
-        raise usage_error(f"a backup is a plain tar file, and {path.name} names a compressed one", hint)
+        raise usage_error(
+            f"a backup is an uncompressed tar file, but {path.name} has the extension of a compressed file",
+            hint,
+        )
     if not path.parent.is_dir():
         raise usage_error(f"there is no folder {path.parent}", f"mkdir -p {path.parent}")
     if args.keep and not is_folder:
         raise usage_error(
-            "--keep needs a folder of backups as the target, not a file", f"name the folder:  {path.parent}/"
+            "--keep needs a folder of backups as the target, not a file",
+            f"specify the folder:  {path.parent}/",
         )
     return path

@@ -24,7 +24,7 @@ def add_restore(parser: Parser) -> None:
         metavar="FILE",
         help="a backup file; with --folder, a file name, or an app's name for its latest backup",
     )
-    parser.add_argument("--folder", metavar="NAME", help="read the backup from this shared folder on a node")
+    parser.add_argument("--folder", metavar="NAME", help="read the backup from this host folder on a node")
     parser.add_argument(
         "--node", default="", metavar="NODE", help="the node to use, if several nodes share the folder"
     )
@@ -40,8 +40,8 @@ def add_restore(parser: Parser) -> None:
         "--to",
         default="",
         metavar="NODE",
-        help="restore on this node, even if a constraint names another (default: the app's current node, or"
-        " the best fit)",
+        help="restore on this node, even if a constraint specifies another node (default: the app's current "
+        "node, or the best fit)",
     )
     parser.add_argument(
         "--replace", action="store_true", help="overwrite the app's current data, which is then lost"
@@ -56,7 +56,10 @@ def add_restore(parser: Parser) -> None:
 def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Check a backup, send its volumes to nodes, and deploy its application as it was."""
     if args.node and not args.folder:
-        raise usage_error("--node names the node that shares a folder", f"--to {args.node}  restores on it")
+        raise usage_error(
+            "--node requires --folder: it selects the node that shares the host folder",
+            f"to restore onto that node, use  --to {args.node}",
+        )
     options = RestoreOptions(
         to=args.to, replace=args.replace, only=tuple(args.only), name=args.name, dry_run=args.dry_run
     )

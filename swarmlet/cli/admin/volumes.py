@@ -35,7 +35,7 @@ def add_rm(parser: Parser) -> None:
         "volume",
         nargs="?",
         metavar="NAME",
-        help="the volume; WORKLOAD/NAME or APP/WORKLOAD/NAME if several have the name",
+        help="the volume's name; use WORKLOAD/NAME or APP/WORKLOAD/NAME if the name is ambiguous",
     )
     parser.add_argument(
         "--app", metavar="APP", help="delete only volumes of this app; without NAME, all of them"
@@ -78,7 +78,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         volumes, args.output, table=table, names=lambda: [_full_name(volume) for volume in volumes.items]
     )
     for node, why in volumes.silent.items():
-        render.say(f"{node} was not asked ({why}): its volumes are shown as last reported")
+        render.say(f"could not query {node} ({why}): its volumes are shown as last reported")
     for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
         render.warn(f"the volume {name} is missing from its node")
         render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
@@ -86,7 +86,7 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         command = f"stratoswarm volume rm {_full_name(volume)} --node {volume.node}"
         render.say(f"{volume.node} has an old copy of {_full_name(volume)}; to delete it:  {command}")
     if not volumes.items and args.output in ("table", "wide"):
-        first = "no node keeps a volume; next: stratoswarm run --name db --volume data:/data IMAGE"
+        first = "there are no volumes yet; next: stratoswarm run --name db --volume data:/data IMAGE"
         render.say(f"{args.app} has no volumes; to see all: stratoswarm volume ls" if args.app else first)
     return Exit.DONE
 
@@ -105,7 +105,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove volumes, once the user has agreed."""
     if not (args.volume or args.app):
         raise usage_error(
-            "no volume is named", "stratoswarm volume rm NAME , or  --app APP  for all of an app"
+            "no volume was specified", "stratoswarm volume rm NAME , or  --app APP  for all volumes of an app"
         )
     volumes = _selected(args, api.volumes.list().items)
     for volume in volumes:
@@ -125,7 +125,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             )
             agree(f"this gives {what}", f"give {what}, and start empty", otherwise, api, render)
         else:
-            what, otherwise = f"the data in {summary}", "stratoswarm cp  copies data out first"
+            what, otherwise = f"the data in {summary}", "to save the data first, use  stratoswarm cp"
             agree(f"this destroys {what}", f"destroy {what}", otherwise, api, render)
     for volume in volumes:
         api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)

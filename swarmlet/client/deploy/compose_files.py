@@ -31,7 +31,7 @@ def find(name: str | None, environment: Mapping[str, str]) -> tuple[list[str], b
             if (place / file).is_file():
                 return [str(place / file)], False
     where = "this folder has" if name is None else f"the folder {name} has"
-    raise usage_error(f"{where} no compose.yaml, and no file was named", "stratoswarm deploy FILE")
+    raise usage_error(f"{where} no compose.yaml, and no file was specified", "stratoswarm deploy FILE")
 
 
 def has_project(folder: Path, environment: Mapping[str, str]) -> bool:

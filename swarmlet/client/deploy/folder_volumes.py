@@ -30,9 +30,11 @@ def overwriting(request: DeployRequest, names: Collection[str]) -> DeployRequest
     """
     known = {volume.name for workload in request.workloads for volume in workload.volumes if volume.listing}
     for name in sorted({*names} - known):
-        hint = f"name one of {few(sorted(known), 5)}" if known else "leave --overwrite out"
+        hint = f"specify one of {few(sorted(known), 5)}" if known else "remove --overwrite"
         raise usage_error(
-            f"--overwrite names {name[:63]!r}, and no volume of that name is copied from a folder", hint
+            f"--overwrite specifies {name[:63]!r}, but no volume with that name is copied from a local "
+            "folder",
+            hint,
         )
     word = secrets.token_hex(8)
     return _changed(

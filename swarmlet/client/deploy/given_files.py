@@ -86,7 +86,7 @@ class Given:
 
 def _folder_of(path: str) -> str:
     """Return the folder of a file, from which its relative paths begin."""
-    return "." if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
+    return (".") if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
 
 
 def _as_json(content: Mapping[str, Any]) -> bytes:
@@ -113,7 +113,7 @@ def _plain(value: object) -> object:
         )
     if isinstance(value, Mapping):
         return dict(value)
-    raise TypeError(f"it is of type {type(value).__name__}")
+    raise TypeError(f"its type is {type(value).__name__}")
 
 
 # ---- manifests of Kubernetes
@@ -147,7 +147,7 @@ def _manifests(
         return {}
     if empty:
         raise usage_error(
-            f"the folder {empty[0]} has no manifests", "name the folders in it, or leave it out"
+            f"the folder {empty[0]} has no manifests", "specify its subfolders instead, or omit the folder"
         )
     return files
 
@@ -168,6 +168,6 @@ def _refuse_source(path: Path) -> None:
     if path.name in _SOURCES:
         what, command = _SOURCES[path.name]
         raise usage_error(
-            f"{path} belongs to {what}, from which manifests have to be made first",
+            f"{path} is part of {what}, which must be rendered to manifests first",
             f"{command} {shlex.quote(str(path.parent))} | stratoswarm deploy -",
         )

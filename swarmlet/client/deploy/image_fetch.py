@@ -43,7 +43,10 @@ def with_options(request: DeployRequest, options: DeployOptions) -> DeployReques
         try:
             cron.read(times)
         except ValueError as fault:
-            detail = f"--every is none of {', '.join(_TIMES)}, and as a schedule it {fault}"
+            detail = (
+                f"--every must be one of {', '.join(_TIMES)}, or a cron schedule; as a schedule, the value "
+                f"{fault}"
+            )
             raise usage_error(detail, "stratoswarm deploy --pull --every night") from None
     pull = options.pull or bool(times)
     return replace(request, pull=pull or UNSET, every=times, timezone=options.timezone or _own_zone())
@@ -55,7 +58,8 @@ def other_night(request: DeployRequest, options: DeployOptions) -> str:
     if (cron.WORDS["night"], "UTC") not in times or (zone := options.timezone or _own_zone()) == "UTC":
         return ""
     return (
-        f"backups run at 04:00 UTC: write  timezone: {zone}  beside their schedule for your night, or Etc/UTC"
+        f"backups run at 04:00 UTC: to use your local time, add  timezone: {zone}  next to the backup "
+        "schedule; to keep UTC, add timezone: Etc/UTC"
     )
 
 
@@ -126,7 +130,12 @@ def _follow(
             if now >= next_line.get((image.image, image.node), now):
                 next_line[image.image, image.node] = now + _LINE_S
                 reporter.say(_progress(image))
-    raise error(Code.COORDINATOR_NOT_RUNNING, path=api.way.shown, detail="it hung up", first="")
+    raise error(
+        Code.COORDINATOR_NOT_RUNNING,
+        path=api.way.shown,
+        detail="the coordinator closed the connection",
+        first="",
+    )
 
 
 def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:
@@ -138,4 +147,4 @@ def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:
 
 def _progress(image: Arriving) -> str:
     size = f": {image.done / 1e6:.0f} of {image.total / 1e6:.0f} MB" if image.total >= 1e6 else ""
-    return f"{image.node} fetches {image.image}{size}"
+    return f"{image.node} is pulling {image.image}{size}"

@@ -34,12 +34,16 @@ class OwnNode:
         self._directory = f"{os.path.realpath(api.data_dir)}/{coordinator_paths.NODE}"
         identity = look_at(self._directory) if api.data_dir else None
         if identity is None:
-            lack = "this machine has none" if api.data_dir else "this command came over the network"
+            lack = (
+                "this machine has no such node"
+                if api.data_dir
+                else "this command is connected over the network"
+            )
             raise usage_error(
-                "folders are mounted in place only at the local socket,"
-                f" on the node of  stratoswarm up , and {lack}",
-                "run it on such a machine with  --context local"
-                "  (and sudo, if root runs the cluster), or deploy without --in-place",
+                "--in-place works only through the local socket, on the node of  stratoswarm up  itself, "
+                f"but {lack}",
+                "run the command on that machine with  --context local  (and sudo, if root runs the "
+                "cluster), or deploy without --in-place",
             )
         self._uid = identity.memory.node_uid
 
@@ -67,9 +71,9 @@ class OwnNode:
         for source in sources_of(request.workloads):
             if not in_place_permits.project_of(source, self._directory):
                 raise usage_error(
-                    f"{request.app} had {source!r} mounted in place, which is not in the backup",
-                    "bring its project back to that place, run  stratoswarm deploy --in-place  there,"
-                    " and restore with --replace",
+                    f"{request.app} had {source!r} mounted in place, and that path is not in the backup",
+                    "put the project back at that path, run  stratoswarm deploy --in-place  there, and "
+                    "restore with --replace",
                 )
         return self._pinned(request)
 

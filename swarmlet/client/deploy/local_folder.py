@@ -105,8 +105,8 @@ class LocalFolder:
             return ""
         whole = os.path.abspath(folder)
         return (
-            f"{path} has {amount(size)}, and at most {amount(_MOST_BYTES)} is copied to nodes. Share it"
-            f" where it is ({share_command(whole)}) and write  {whole}  here"
+            f"{path} is {amount(size)}, but at most {amount(_MOST_BYTES)} can be copied to nodes. Share it "
+            f"as a host folder instead ({share_command(whole)}), and use the path  {whole}  in this file"
         )
 
     def left_out(self, path: str) -> list[str]:

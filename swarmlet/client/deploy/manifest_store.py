@@ -33,7 +33,8 @@ class ObjectStore:
         manifests = self._manifests
         if others := sorted(map(str, manifests.stored_uses)):
             self._reporter.say(
-                f"the deployment uses {few(others, 5)} of the cluster; --prune removes what earlier files had"
+                f"the deployment uses objects that are already in the cluster: {few(others, 5)}; --prune "
+                "removes objects from earlier files"
             )
         for namespace in () if dry_run else sorted(manifests.namespaces - {item.app for item in requests}):
             self._deploy(manifests.whole(DeployRequest(app=namespace, workloads=())))
@@ -54,7 +55,8 @@ class ObjectStore:
                 others.append(item.name)
         if others:
             self._reporter.say(
-                f"{view.app} also has {few(others, 5)}; --prune stops what is not in these files"
+                f"{view.app} also contains {few(others, 5)}; to stop workloads that are not in these files, "
+                "add --prune"
             )
         return replace(view, items=tuple(items))
 
@@ -71,7 +73,8 @@ class ObjectStore:
             reason = refusal.fields.get("detail") if refusal.code == Code.REQUEST_REFUSED else refusal.what
         view = self._deploy_workloads(request)
         self._reporter.warn(
-            f"the objects of {deployment.app} are not stored ({reason}); for kubectl run  kubectl apply"
+            f"the Kubernetes objects of {deployment.app} were not stored ({reason}); to make them visible "
+            "to kubectl, run  kubectl apply"
         )
         return view
 

@@ -64,18 +64,23 @@ def checked(options: DeployOptions) -> DeployOptions:
         SwarmletError: ``SWL-400``: they contradict each other.
     """
     if options.together and options.spread:
-        raise usage_error("--together and --spread cannot be combined", "leave one of them out")
+        raise usage_error("--together and --spread cannot be combined", "remove one of them")
     if options.replace and not options.adopt:
         raise usage_error(
-            "--replace requires --adopt", "leave it out: a deployment replaces what has changed"
+            "--replace requires --adopt", "remove --replace: a deployment always replaces what has changed"
         )
     if options.adopt and (options.detach or options.pull):
-        detail = "--adopt keeps the images that run, and waits to see whether they become healthy"
-        raise usage_error(detail, f"leave {'--detach' if options.detach else '--pull'} out")
+        detail = (
+            "--adopt cannot be combined with --detach or --pull: it keeps the running images, and waits "
+            "until the services are healthy"
+        )
+        raise usage_error(detail, f"remove {'--detach' if options.detach else '--pull'}")
     if options.adopt and options.build:
-        raise usage_error("--adopt keeps the images that run, and does not rebuild them", "leave --build out")
+        raise usage_error(
+            "--adopt cannot be combined with --build: it keeps the running images", "remove --build"
+        )
     if options.no_copy and not options.use_shared:
-        raise usage_error("--no-copy requires --use-shared", "add --use-shared, or leave --no-copy out")
+        raise usage_error("--no-copy requires --use-shared", "add --use-shared, or remove --no-copy")
     paths = (options.no_copy,) if isinstance(options.no_copy, str) else options.no_copy
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
     volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite

@@ -84,7 +84,9 @@ def packages(
         asked = asked._replace(packages=tuple(one.line for one in locked), locked=locked)
     nodes = api.deployments.interpreters(request).items
     if not nodes and (asked.packages or asked.python_version):
-        raise without_nodes(api, "packages are chosen for the Python of nodes, and there is no node yet")
+        raise without_nodes(
+            api, "packages are resolved for the Python version of the nodes, but there is no node yet"
+        )
     try:
         chosen = for_nodes(nodes, asked, uploads, reporter.say)
     except SwarmletError as failure:
@@ -97,7 +99,7 @@ def packages(
 
 def without_nodes(api: Api, beginning: str) -> SwarmletError:
     """Return the error for a Python workload that no node can take; ``beginning`` ends in "no node"."""
-    detail = f"{beginning} that this could run on"
+    detail = f"{beginning} that can run this workload"
     for node in api.nodes.list().items:
         if node.profile.python_closed:
             detail += f"; on {node.name}, {explained(node.profile.python_closed)}"
@@ -133,7 +135,7 @@ def for_nodes(
         return ()
     if asked.packages:
         names = dict.fromkeys(in_words(found[0].interpreter) for found in options.values())
-        say(f"choosing packages for {', '.join(names)}")
+        say(f"resolving packages for {', '.join(names)}")
     own, named = dict[str, Path](), {normal_name(line): line for line in asked.packages}
     while True:
         lines = [line for line in asked.packages if normal_name(line) not in own]
@@ -176,10 +178,19 @@ def _own_wheels(
             continue
         wheel = installed.wheel_of(name)
         if wheel is None or (unfit := _unfit(wheel, choices)):
-            why = "it cannot be packed" if wheel is None else f"it is not compiled for {_whose(unfit[0])}"
-            source = "the lock" if is_locked else "pip's index"
-            detail = f"{name} {number} is installed here with other files than {source} has for it, and {why}"
-            hint = "name a wheel of it for the nodes in  requirements=[FILE],  or its index in  PIP_INDEX_URL"
+            why = (
+                "the installed copy cannot be packed into a wheel"
+                if wheel is None
+                else f"the installed copy is not compiled for {_whose(unfit[0])}"
+            )
+            source = "the lock file" if is_locked else "pip's index"
+            detail = (
+                f"the local installation of {name} {number} differs from the release in {source}, and {why}"
+            )
+            hint = (
+                "pass a wheel that suits the nodes in  requirements=[FILE],  or set the package's index in  "
+                "PIP_INDEX_URL"
+            )
             raise error(Code.NO_PACKAGES, detail=detail, hint=hint)
         found[name] = wheel
     return found
@@ -230,7 +241,7 @@ def _download(
     while locked and (fault := pip.download_locked(target, locked, of_lock)):
         public = [one for one in locked if one.is_public and one.name == normal_name(fault.lacking)]
         if not public:
-            return fault._replace(text=fault.text.replace("there is no wheel", "the lock has no wheel"))
+            return fault._replace(text=fault.text.replace("there is no wheel", "the lock file has no wheel"))
         locked = [one for one in locked if one not in public]
     downloaded = {one.line for one in locked}
     lines = [line for line in asked.packages if line not in downloaded]
@@ -256,15 +267,18 @@ def _without_interpreter(groups: list[InterpreterView], asked: Requirements) -> 
     wanted = f"Python {asked.python_version or asked.requires_python}"
     if without_glibc := [group for group in groups if not group.glibc]:
         nodes = "; ".join(map(_whose, without_glibc))
-        detail = f"{wanted} cannot be brought to nodes that report no glibc; they have {nodes}"
+        detail = (
+            f"{wanted} cannot be installed on nodes that do not report a glibc version; those nodes have "
+            f"{nodes}"
+        )
         hint = (
-            "leave those nodes out with constraints, or run a container;  an agent reports the glibc of its"
-            " machine from 0.3.0 on, unless it runs in its image"
+            "exclude those nodes with constraints, or run a container;  agents report their machine's glibc "
+            "since version 0.3.0, unless they run in a container"
         )
     else:
         known = ", ".join(sorted(_build_versions(groups[0])))
         detail = f"there is no build of {wanted} for {', '.join(groups[0].nodes[:_NAMED])}, only of {known}"
-        hint = "ask for one of those, or add a build:  stratoswarm python add FILE"
+        hint = "choose one of those versions, or add a build:  stratoswarm python add FILE"
     return error(Code.NO_PACKAGES, detail=detail, hint=hint)
 
 
@@ -281,9 +295,12 @@ def refused(choices: Sequence[Chosen]) -> SwarmletError | None:
         hint = "correct the requirements;  pip config list  shows where pip looks for packages"
         return error(Code.NO_PACKAGES, detail="; ".join(others), hint=hint)
     problems = [f"{why.text} for {'; nor for '.join(map(_whose, nodes))}" for why, nodes in lacking.items()]
-    hint = "ask for another version, or leave those nodes out with constraints such as  arch!=armv7"
+    hint = "choose another version, or exclude those nodes with a constraint such as  arch!=armv7"
     if all(len(nodes) == len(choices) for nodes in lacking.values()):  # no node would be left
-        hint = "check the name and the version;  pip wheel NAME  builds a wheel, whose file is a requirement"
+        hint = (
+            "check the package name and version;  or build a wheel with  pip wheel NAME  and list its file "
+            "as a requirement"
+        )
     return error(Code.NO_PACKAGES, detail="; ".join(problems), hint=hint)
 
 

@@ -88,7 +88,7 @@ def find() -> str:
         check = subprocess.run([interpreter, "-c", "import pip"], capture_output=True, check=False)
         if check.returncode == 0:
             return interpreter
-    detail = "requirements need pip on this machine, and pip is not installed"
+    detail = "installing requirements needs pip on this machine, but pip is not installed"
     raise error(
         Code.NO_PACKAGES, detail=detail, hint="apt install python3-pip, or  python3 -m ensurepip --user"
     )
@@ -115,7 +115,7 @@ def download(
         return fault
     further = _download(target, requirements, folder, into, *options, _THERE_TOO + PIWHEELS)
     if further and further.is_unanswered:
-        return fault._replace(text=f"{fault.text}, and {PIWHEELS} did not answer")
+        return fault._replace(text=f"{fault.text}, and {PIWHEELS} did not respond")
     return further
 
 
@@ -169,7 +169,7 @@ def _missing_path(requirements: Sequence[str], folder: Path) -> Fault | None:
             for number, line in enumerate(file, 1):
                 found = None if ";" in line or "${" in line else _LOCAL.match(line)
                 if found and not os.path.exists(url2pathname(found[1])):  # noqa: PTH110 - never fails
-                    way = "pip list --format=freeze  writes versions in place of such paths"
+                    way = "pip list --format=freeze  prints versions instead of such paths"
                     return Fault(f"{name}, line {number}: {found[1]} is not on this machine;  {way}")
     return None
 
@@ -184,7 +184,9 @@ def _download(
     if done.returncode:
         return why(done.stderr)
     others = [file.name for file in into.iterdir() if file.suffix != ".whl"]
-    return Fault(f"{others[0]} is source code, and nodes do not build packages") if others else None
+    return (
+        Fault(f"{others[0]} is a source distribution, but nodes can install only wheels") if others else None
+    )
 
 
 def _run(arguments: Sequence[str], folder: Path) -> subprocess.CompletedProcess[str]:
@@ -221,13 +223,13 @@ def why(output: str) -> Fault:
     if changed := _OTHER_HASH.search(output):
         return Fault(f"the file of {changed[1]} does not match its pinned hash")
     if unfit := _UNFIT.search(output):
-        return Fault(f"the wheel {unfit[1]} is not", unfit[1].partition("-")[0])
+        return Fault(f"the wheel {unfit[1]} is not suitable", unfit[1].partition("-")[0])
     if missing is None:
         errors = [one for one in _ERROR.findall(output) if one != "Exception:"]  # a traceback follows that
         errors = errors or output.strip().splitlines()[-1:] or ["pip failed without an error message"]
         return Fault(errors[0])
     if any(sign in output for sign in _SILENT):
-        return Fault(f"{missing[1]} was not found, and an index did not answer", is_unanswered=True)
+        return Fault(f"{missing[1]} was not found, and a package index did not respond", is_unanswered=True)
     versions = _OTHERS.search(output)
     available = [] if versions is None or versions[1] == "none" else versions[1].split(", ")
     others = f", only of the versions {', '.join(available[-_VERSIONS:])}" if available else ""

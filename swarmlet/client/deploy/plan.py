@@ -41,8 +41,8 @@ if TYPE_CHECKING:
     from swarmlet.manifests.bundle import Bundle
 
 _OLD_ORDER = (
-    "this coordinator honours  depends_on  only at a first start, and without the health checks of images:"
-    "  stratoswarm cluster update"
+    "this coordinator is too old to fully support  depends_on:  it applies the order only at the first "
+    "start, and ignores the health checks of images. To update it:  stratoswarm cluster update"
 )
 
 #: Follows the changes of an adopted project, and returns whether they ended well.
@@ -190,7 +190,7 @@ def _deploy_manifests(plan: Plan, store: ObjectStore, *, dry_run: bool) -> Deplo
     requests = [_prepared(plan, replace(request, dry_run=dry_run)) for request in plan.requests]
     kept_secrets.keep(api, {} if dry_run else secrets)
     if trial:
-        plan.reporter.say(f"{'would set' if dry_run else 'has set'} the secrets {few(trial, 5)}")
+        plan.reporter.say(f"{'would set' if dry_run else 'set'} the secrets {few(trial, 5)}")
     views = store.send(requests, dry_run=dry_run)
     return DeploymentView(
         app=views[0].app if len(views) == 1 else "",
@@ -284,7 +284,7 @@ def _without_domains(request: DeployRequest) -> DeployRequest:
     """
     domains = (domain for workload in request.workloads for domain in workload.domains or ())
     if names := sorted({domain.name for domain in domains if not domain.implied}):
-        detail = f"the coordinator is too old for domains, and the file asks for {few(names, 5)}"
+        detail = f"the coordinator is too old for domains, but the file uses {few(names, 5)}"
         raise usage_error(detail, "stratoswarm cluster update")
     return replace(request, workloads=tuple(replace(item, domains=UNSET) for item in request.workloads))
 
@@ -304,8 +304,8 @@ def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> De
         reporter.warn(warning)
     if names := sorted({name for names in (request.unquoted or {}).values() for name in names}):
         reporter.warn(
-            f"{few(names, 5)}: this older coordinator keeps unquoted values as written, though Compose reads"
-            " True as true"
+            f"{few(names, 5)}: this older coordinator keeps unquoted values as written, while Docker "
+            "Compose would turn True into true"
         )
     return replace(request, workloads=tuple(workloads), unquoted=UNSET)
 
@@ -341,7 +341,7 @@ def _built(plan: Plan, request: DeployRequest) -> DeployRequest:
         missing = image_fetch.missing_images(api, trial, plan.reporter, plan.options.timeout_s)
         builds = {name: spare[name] for name in unknown if name in missing}
         for build in builds.values():
-            plan.reporter.say(f"{build.image} cannot be pulled, so it is built")
+            plan.reporter.say(f"{build.image} cannot be pulled, so it will be built")
         request = with_images(api, plan.reporter, request, builds, folder)
     return request
 

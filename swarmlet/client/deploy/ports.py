@@ -60,8 +60,8 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
         return None
     if item.agent_moved_to:
         reporter.say(
-            f"the agent on the coordinator's machine gave its port up to {item.name};"
-            f" its local API moved to 127.0.0.1:{item.agent_moved_to}"
+            f"the agent on the coordinator's machine released its port for {item.name}; the agent's local "
+            f"API moved to 127.0.0.1:{item.agent_moved_to}"
         )
     # A coordinator of 83b5fb21 does not name the addresses.
     if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
@@ -79,7 +79,7 @@ def about_addresses(item: WorkloadView, addresses: str) -> str:
         return f"can be reached at {addresses}"
     if item.listens is None:
         return f"is published at {addresses}{'' if item.running else ' once it runs'}"
-    return f"is published at {addresses}, but does not listen there yet"
+    return f"is published at {addresses}, but is not listening yet"
 
 
 def about_domain(domain: DomainView) -> str:

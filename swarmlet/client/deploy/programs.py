@@ -38,7 +38,7 @@ def unbrought_file(request: SubmitRequest, *, is_program: bool = False) -> str:
     """Return the argument of a process, or its program, that names a user's file which stays here."""
     if request.image or request.files:
         return ""
-    homes = ("/home/", "/Users/", f"{os.path.expanduser('~').rstrip('/') or '/root'}/")  # noqa: PTH111 - never fails
+    homes = ("/home/", "/Users/", (f"{os.path.expanduser('~').rstrip('/') or '/root'}/"))  # noqa: PTH111 - never fails
     words = request.command[:1] if is_program else request.command[1:]
     named = (word for word in words if word.startswith(homes) or not word.startswith("/"))
     return next((word for word in named if os.path.isfile(word)), "")  # noqa: PTH113 - never fails
@@ -48,7 +48,9 @@ def how_to_bring(file: str, *, is_program: bool = False) -> str:
     """Return the advice for a command that failed without a file of this machine."""
     option = "--python" if file.endswith(".py") else "--source" if is_program else "--file"
     way = f"{option} {shlex.quote(file)}"
-    return f"{file} is a file of this machine; to bring it to the node, into the workload's directory:  {way}"
+    return (
+        f"{file} exists only on this machine; to upload it into the workload's directory on the node:  {way}"
+    )
 
 
 def with_script(  # noqa: PLR0913 - as packages()
@@ -102,7 +104,7 @@ def with_script(  # noqa: PLR0913 - as packages()
 def _script_at(name: str) -> Local:
     path = Path(name)
     if path.is_dir() and not (path / "__main__.py").is_file():
-        hint = f"name a script in it, or add {path / '__main__.py'}"
+        hint = f"specify a script in the folder, or add {path / '__main__.py'}"
         raise usage_error(f"the folder {name} has no __main__.py to run", hint)
     return look(path, "." if path.is_dir() else path.name)
 
@@ -118,5 +120,5 @@ def _piped_script(name: str) -> Local:
         ) from None
     if not script.strip() or len(script) > _MOST_PIPED:
         size = f"more than {_MOST_PIPED} bytes" if script.strip() else "nothing"
-        raise usage_error(f"--python {name} reads a script from a pipe, and {size} came", hint)
+        raise usage_error(f"--python {name} reads a script from a pipe, but received {size}", hint)
     return from_bytes(script, "main.py")

@@ -142,7 +142,7 @@ def add(file: Path) -> BuildView:
         raise _no_build(file, "it is not a .tar.gz archive, or it is truncated") from None
     except OSError as failure:
         detail = f"{failure.filename or file}: {(failure.strerror or str(failure)).lower()}"
-        raise usage_error(detail, f"name a file that can be read; its copy goes to {_directory()}") from None
+        raise usage_error(detail, f"specify a readable file; it will be copied to {_directory()}") from None
     return _view(version, processor)
 
 
@@ -159,16 +159,22 @@ def _identify(file: Path) -> tuple[str, str]:
         for count, member in enumerate(archive, 1):
             size += member.size
             if size > _MOST_BYTES or count > _MOST_FILES:
-                raise _no_build(file, f"it has more than {_MOST_FILES} files or {_MOST_BYTES // 10**9} GB")
+                raise _no_build(
+                    file,
+                    f"the archive has more than {_MOST_FILES} files, or is larger than "
+                    f"{_MOST_BYTES // 10**9} GB",
+                )
             named = _PROGRAM.fullmatch(member.name)
             if named and member.isfile() and (program := archive.extractfile(member)):
                 version, head = named[1], program.read(_HEAD_BYTES)
     if not version:
-        raise _no_build(file, "it has no program python/bin/python3.N")
+        raise _no_build(file, "the archive does not contain python/bin/python3.N")
     for processor, loader in glibc.LOADERS.items():
         if head.startswith(b"\x7fELF") and loader.encode() in head:
             return version, processor
-    raise _no_build(file, f"its program is not for Linux with glibc on {', '.join(glibc.LOADERS)}")
+    raise _no_build(
+        file, f"the Python in the archive is not built for Linux with glibc on {', '.join(glibc.LOADERS)}"
+    )
 
 
 def _download(version: str, processor: str) -> None:
@@ -187,7 +193,7 @@ def _download(version: str, processor: str) -> None:
         detail = (
             f"Python {version} for {processor} cannot be downloaded ({getattr(why, 'strerror', '') or why})"
         )
-        hint = f"fetch {url} in another way, then  stratoswarm python add FILE"
+        hint = f"download {url} yourself, then run  stratoswarm python add FILE"
         raise error(Code.NO_PACKAGES, detail=detail, hint=hint) from None
 
 
@@ -217,7 +223,7 @@ def _storing(path: Path) -> Iterator[IO[bytes]]:
 
 
 def _no_build(file: Path, why: str) -> SwarmletError:
-    hint = f"take an archive such as {address('3.13', 'x86_64')}"
+    hint = f"use an archive such as {address('3.13', 'x86_64')}"
     return usage_error(f"{file} is not a standalone build of Python: {why}", hint)
 
 

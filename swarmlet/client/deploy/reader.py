@@ -76,7 +76,7 @@ def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Rep
     with _without_collector():
         bundle = load(files, dict(environment), facts, for_loader)
     if len(bundle.compose_files) > len(given.names):
-        reporter.say(f"reads {' and '.join(bundle.compose_files)}")
+        reporter.say(f"reading {' and '.join(bundle.compose_files)}")
     for warning in bundle.warnings:
         reporter.warn(warning)
     for digest, content in bundle.uploads.contents.items():
@@ -129,15 +129,15 @@ def _sent(bundle: Bundle, folder: Path) -> Iterator[Path]:
 def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
     """Return what to do about faults: the commands that allow them or leave them out, if there are any."""
     if bundle.is_too_large:
-        return "change that and deploy again; docs/reference/limits.md lists every limit"
+        return "fix the file and deploy again; docs/reference/limits.md lists every limit"
     if bundle.as_privileged is not None:
         rest = bundle.as_privileged
         command = _command(given, options._replace(privileged=True), rest.forbidden)
         way = (
-            "to give it this access, which amounts to root on its node, run  swarmlet privileged on  there"
-            f" unless it is on, and then  {command}"
+            "to give the app this access, which amounts to root on its node, run  swarmlet privileged on  "
+            f"there (if you have not already), and then  {command}"
         )
-        way = way if rest.is_all else f"correct the rest; {way}"
+        way = way if rest.is_all else f"fix the other errors; {way}"
         return (
             f"{way}  Or:  {_leaving_out(given, options, bundle.droppable)}" if bundle.droppable.keys else way
         )
@@ -147,20 +147,26 @@ def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
             if bundle.format is Format.KUBERNETES
             else "reference/deploying.md lists every"
         )
-        return f"change that and deploy again; docs/{page} field"
+        return f"fix the file and deploy again; docs/{page} field"
     return _leaving_out(given, options, bundle.droppable)
 
 
 def _leaving_out(given: Given, options: DeployOptions, droppable: Droppable) -> str:
     keys, forbidden, is_all = droppable
     all_out = _command(given, options, keys)
-    way = f"{all_out}  leaves out what is refused"
+    way = f"{all_out}  deploys without the refused settings"
     if not forbidden:
-        way = f"deploy again once an owner has allowed it. Without it:  {all_out}"
+        way = (
+            "deploy again once an administrator has granted the permission. To deploy without the refused "
+            f"settings:  {all_out}"
+        )
     elif forbidden != keys:
         some_out = _command(given, options, forbidden)
-        way = f"{some_out}  once an owner has allowed the rest. Without all:  {all_out}"
-    return way if is_all else f"correct the rest, then  {way}"
+        way = (
+            f"{some_out}  once an administrator has granted the permission. To deploy without any of the "
+            f"refused settings:  {all_out}"
+        )
+    return way if is_all else f"fix the other errors, then  {way}"
 
 
 def _command(given: Given, options: DeployOptions, without: Iterable[str]) -> str:

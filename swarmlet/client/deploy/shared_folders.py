@@ -28,12 +28,15 @@ def with_copies(
     """
     if not later:
         reporter.warn(
-            "--use-shared has nothing to switch: no volume of the app replaces a shared folder that the"
-            " file mounts by its absolute path"
+            "--use-shared has no effect: no volume of the app stands in for a host folder that the file "
+            "mounts by its absolute path"
         )
     known, left_out = [one.host_path for one in later], {*map(posixpath.normpath, no_copy)}
     for path in sorted(left_out.difference(known)) if known else ():
-        raise usage_error(f"no volume would be copied to {path[:200]}", f"name one of {few(known, 5)}")
+        raise usage_error(
+            f"--no-copy specifies {path[:200]}, but no volume would be copied to that path",
+            f"specify one of {few(known, 5)}",
+        )
     return replace(request, copies=tuple(one for one in later if one.host_path not in left_out) or UNSET)
 
 

@@ -48,7 +48,7 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
         )
         problems = [f"{path}: {text}" if path else text for path, text in dict.fromkeys(places)]
         detail = f"the workload cannot run: {'; '.join(problems[:_MOST_FAULTS])}"
-        raise usage_error(detail, "change that; docs/reference/deploying.md lists every field")
+        raise usage_error(detail, "fix the listed fields; docs/reference/deploying.md lists every field")
     (request,) = reading.bundle.requests[0].workloads
     entrypoint = request.container.entrypoint if request.container else ()
     if literal := unreplaced((*entrypoint, *request.command), request.env):

@@ -42,7 +42,7 @@ def of_project(
     if lock is None:
         return None
     if (uv := _program()) is None:
-        warn(f"{lock} is not used, as uv is not on the PATH")
+        warn(f"{lock} is ignored, because uv is not on the PATH")
         return None
     project = next((place for place in places if (place / "pyproject.toml").is_file()), lock.parent)
     homes = (project, project / "src")
@@ -68,9 +68,11 @@ def of_script(script: Script, folder: Path, warn: Callable[[str], None]) -> tupl
         return _export(uv, options, path.parent, lock if has_lock else path)
     why = "uv is not on the PATH" if script.path else "uv cannot read the file"
     if named := sorted(_SOURCES.intersection(script.for_uv)):
-        detail = f"the script's block says in tool.uv.{named[0]} where its packages come from, and {why}"
-        raise error(Code.NO_PACKAGES, detail=detail, hint="install uv, or name the requirements")
-    warn(f"{lock if has_lock else 'the table tool.uv of the script'} is not used, as {why}")
+        detail = f"the script sets its package sources in tool.uv.{named[0]}, but {why}"
+        raise error(
+            Code.NO_PACKAGES, detail=detail, hint="install uv, or specify the requirements explicitly"
+        )
+    warn(f"{lock if has_lock else 'the tool.uv table of the script'} is ignored, because {why}")
     return None
 
 
@@ -90,9 +92,11 @@ def build(package: Locked, into: Path) -> Path:
     env = os.environ | {"SOURCE_DATE_EPOCH": _EPOCH}
     done = subprocess.run(command, env=env, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
-        detail = f"no wheel of {package.name} can be built: {' '.join(done.stderr.split())[-300:]}"
+        detail = f"failed to build a wheel of {package.name}: {' '.join(done.stderr.split())[-300:]}"
         raise error(
-            Code.NO_PACKAGES, detail=detail, hint="see whether  uv sync  works, or name the requirements"
+            Code.NO_PACKAGES,
+            detail=detail,
+            hint="check that  uv sync  works, or specify the requirements explicitly",
         )
     return next(into.glob("*.whl"))
 
@@ -111,7 +115,9 @@ def _export(uv: str, options: Collection[str], folder: Path, read: Path) -> tupl
     if done.returncode:
         detail = f"uv cannot read {read}: {' '.join(done.stderr.split())[:300]}"
         raise error(
-            Code.NO_PACKAGES, detail=detail, hint="run  uv lock,  update uv, or name the requirements"
+            Code.NO_PACKAGES,
+            detail=detail,
+            hint="run  uv lock,  update uv, or specify the requirements explicitly",
         )
     packages = tomllib.loads(done.stdout).get("packages", ())
     return tuple(_locked(package, folder) for package in packages if package["name"] != "swarmlet")

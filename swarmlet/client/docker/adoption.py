@@ -68,7 +68,7 @@ class Adoption:
         trees = tuple(volume.tree for volume in self._volumes)
         self._request = RestoreRequest(deployment=request, trees=trees, replace=replaces)
         self._plan = transfers.plan_restore(
-            api, self._request, "--replace  puts that of Compose in its place"
+            api, self._request, "--replace  overwrites that data with the data from Docker Compose"
         )
         for volume in self._volumes:
             _, workload, _, name = volume.tree.split("/")
@@ -76,7 +76,8 @@ class Adoption:
             reporter.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
         if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
             reporter.warn(
-                f"{few(others, 5)} of the project will be stopped too, and is not part of this deployment"
+                "these services of the Compose project will also be stopped, although they are not part of "
+                f"this deployment: {few(others, 5)}"
             )
 
     @property
@@ -93,11 +94,11 @@ class Adoption:
         with contextlib.ExitStack() as copying:
             readers = copying.enter_context(self._engine.readers(self._app, self._volumes))
             if self._running:
-                self._reporter.say(f"the data of {self._app} is copied while Compose runs it")
+                self._reporter.say(f"copying the data of {self._app} while it still runs in Docker Compose")
                 self._send(readers, ahead=True)
             try:
                 self._reporter.say(
-                    f"Compose's {self._app} is stopped; copying the data that changed meanwhile"
+                    f"stopped {self._app} in Docker Compose; copying the data that changed in the meantime"
                 )
                 for container in reversed(self._running):
                     self._engine.stop(container)
@@ -119,8 +120,8 @@ class Adoption:
                 " them, run  docker compose down"
             )
         self._reporter.say(
-            f"{self._app} runs in the cluster now. Compose's containers stay stopped, with their data;"
-            "  docker compose down  removes them"
+            f"{self._app} now runs in the cluster. The Docker Compose containers are stopped and keep their "
+            "data; to remove them, run  docker compose down"
         )
         return changes
 
@@ -144,8 +145,9 @@ class Adoption:
                 raise error(Code.COMPOSE_IMAGE_MOVED, name=spec.name, image=image)
         if unsure:
             self._reporter.say(
-                f"the images that ran are pinned by their digests: {few(sorted(set(unsure)), 3)}. If you"
-                " rebuild one of them, run  stratoswarm image push IMAGE  and deploy again"
+                "these images are pinned to the digests that Docker Compose ran: "
+                f"{few(sorted(set(unsure)), 3)}. If you rebuild one of them, run  stratoswarm image push "
+                "IMAGE  and deploy again"
             )
 
     def _send(self, readers: Sequence[Callable[..., Iterator[Item]]], *, ahead: bool) -> None:
@@ -164,9 +166,10 @@ class Adoption:
             self._reporter.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
         for container in self._running:
             self._engine.start(container)
-        self._reporter.say(f"Compose runs {self._app} again, with its data as it was")
+        self._reporter.say(f"{self._app} is running in Docker Compose again, with its data unchanged")
         self._reporter.say(
-            "to try again, deploy with  --adopt --replace : a plain deploy would miss what Compose writes"
+            "to try again, deploy with  --adopt --replace  because a plain deploy would miss the data that "
+            "is written under Docker Compose"
         )
 
     def _stop_ours(self) -> None:
@@ -185,7 +188,10 @@ class Adoption:
 
 def _no_project(app: str, containers: Sequence[Container]) -> SwarmletError:
     others = sorted({container.labels[PROJECT] for container in containers})
-    hint = "docker compose up -d  makes its containers, which say where its data is"
+    hint = "docker compose up -d  creates the project's containers, which --adopt needs to find the data"
     if others:
-        hint = f"if it is one of {few(others, 5)}, set  COMPOSE_PROJECT_NAME  to that. Else  {hint}"
-    return usage_error(f"Docker Compose has no containers of a project {app} on this machine", hint)
+        hint = (
+            f"if the project is one of {few(others, 5)}, set  COMPOSE_PROJECT_NAME  to that name. Otherwise  "
+            f"{hint}"
+        )
+    return usage_error(f"Docker Compose has no containers for the project {app} on this machine", hint)

@@ -35,7 +35,9 @@ from swarmlet.system import portable
 _LINES: Final = 20
 #: What a kernel says to a program for another processor.
 _FOREIGN: Final = "exec format error"
-_EMULATE: Final = "apt install qemu-user-static binfmt-support  lets this machine build for other processors"
+_EMULATE: Final = (
+    "apt install qemu-user-static binfmt-support  lets this machine build for other architectures"
+)
 
 
 @runtime_checkable
@@ -152,7 +154,11 @@ def with_images(
             name = _name_of(request, workload.name)
             earlier = {image.name: image for image in pushed if image.name.startswith(f"{name}:")}
             if request.dry_run:
-                note = "  (not built now: a changed image makes it an update)" if earlier else ""
+                note = (
+                    "  (not built in a dry run; the service is updated if the image changes)"
+                    if earlier
+                    else ""
+                )
                 reporter.say(f"{workload.name} would be built from {build.context}{note}")
                 newest = max(earlier.values(), key=lambda image: image.pushed_ms, default=None)
                 image = newest.name if newest else f"{name}:new"
@@ -163,11 +169,11 @@ def with_images(
                     if image not in earlier:
                         api.images.push(ImageRequest(name=image, digest=same.digest))
                 else:
-                    reporter.say(f"builds {name} from {build.context}")
+                    reporter.say(f"building {name} from {build.context}")
                     builder, ids = _build_for_all(reporter, name, build, folder, _platforms(api))
                     image = f"{name}:{_tag(ids)}"
                     if image in earlier:
-                        reporter.say(f"{image} is in the cluster already")
+                        reporter.say(f"{image} is already in the cluster")
                     made[build.recipe] = earlier.get(image) or upload(
                         api, reporter, builder.socket, ids, image
                     )
@@ -212,7 +218,7 @@ def _build_for_all(
             Code.BUILD_FAILED,
             name=name,
             detail="the container engine on this machine has stopped",
-            hint="start it again",
+            hint="start Docker or Podman again",
         )
     own = builder.own_platform()
     images, failed, wanted = dict[str, str](), dict[str, str](), build.platforms or platforms or [own]
@@ -230,16 +236,20 @@ def _build_for_all(
         if image and earlier not in {"", image}:
             builder.remove_untagged(earlier)
         if image and not f"{platform_name}/".startswith(f"{(made := builder.platform_of(image))}/"):
-            image, output = "", f"its base image is for {made}"
+            image, output = "", f"the base image is for {made}"
         (images if image else failed)[platform_name] = image or output
     if not images:
         output = next(iter(failed.values()))
         _pass_on(output.splitlines()[-_LINES:], reporter)
-        hint = _EMULATE if _FOREIGN in output else "correct that and deploy again"
-        detail = f"{Path(builder.program).name} build  ended with the lines above"
+        hint = _EMULATE if _FOREIGN in output else "fix the build and deploy again"
+        detail = f"{Path(builder.program).name} build  failed with the output above"
         raise error(Code.BUILD_FAILED, name=name, detail=detail, hint=hint)
     for platform_name, output in failed.items():
-        reason = _EMULATE if _FOREIGN in output else (output.splitlines() or ["it does not say why"])[-1]
+        reason = (
+            _EMULATE
+            if _FOREIGN in output
+            else (output.splitlines() or ["the build printed no error message"])[-1]
+        )
         reporter.warn(f"{name} was not built for {platform_name}: {reason}")
     return builder, list(dict.fromkeys(images.values()))
 

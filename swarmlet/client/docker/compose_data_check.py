@@ -56,14 +56,15 @@ def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
         )
         first += "" if app in map(to_node_name, alike) else f"COMPOSE_PROJECT_NAME={alike[0]} stratoswarm "
         return (
-            f"Docker Compose has data of {app} on this machine, and this deployment begins without it."
-            f"  {first}deploy --adopt --replace  takes it along, in place of what is written until then"
+            f"Docker Compose has data for {app} on this machine, but this deployment starts without that "
+            f"data.  {first}deploy --adopt --replace  imports the data, and overwrites whatever the app has "
+            "written in the cluster by then"
         )
     # After an adoption that went well, the containers ended before the cluster first used the data.
     if any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers):
         return (
-            f"Docker Compose has run {app} on this machine since the cluster last started it, and this "
-            "deployment uses the cluster's older data.  deploy --adopt --replace  puts that of Compose in "
-            "its place"
+            f"Docker Compose has run {app} on this machine since the cluster last started it, but this "
+            "deployment uses the cluster's older data.  deploy --adopt --replace  overwrites the cluster's "
+            "data with the data from Docker Compose"
         )
     return ""

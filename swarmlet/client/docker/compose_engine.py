@@ -111,9 +111,11 @@ class ComposeEngine:
         try:
             yield
         except ChangedError as changed:
-            raise self._failed(f"{changed} changed while it was read: another program writes there") from None
+            raise self._failed(
+                f"{changed} changed while it was being read: another program is writing to it"
+            ) from None
         except RecursionError:
-            raise self._failed("a volume has folders within hundreds of folders") from None
+            raise self._failed("a volume has folders that are nested hundreds of levels deep") from None
         except OSError as failure:
             where, why = failure.filename or "a volume", (failure.strerror or str(failure)).lower()
             raise self._failed(f"{where} cannot be read: {why}") from failure

@@ -110,7 +110,7 @@ class Archive:
                     elif member.isfile() and (file := archive.extractfile(member)) is not None:
                         self._add(name, member.size, file)
         except (tarfile.TarError, EOFError) as failure:
-            raise UnusableError(f"its archive is cut short or damaged: {failure}") from failure
+            raise UnusableError(f"the image archive is truncated or damaged: {failure}") from failure
 
     def _add(self, name: str, size: int, file: Any) -> None:
         head = file.read(_BLOCK)
@@ -135,7 +135,7 @@ class Archive:
                 plain: Any = unpacking.stdout
                 self._store_layer(name, plain.read(_BLOCK), plain, zlib.compressobj(_LEVEL, wbits=31), "gzip")
         if unpacking.returncode:
-            raise UnusableError(f"{zstd} cannot unpack its layer {name}")
+            raise UnusableError(f"{zstd} cannot decompress the image layer {name}")
 
     def _store_layer(self, name: str, head: bytes, file: Any, packer: Any, packed_by: str) -> None:
         with tempfile.TemporaryFile() as packed:
@@ -159,7 +159,7 @@ class Archive:
         """
         images = list(self._indexed()) or list(self._listed())
         if not images:
-            raise UnusableError("its archive has no image in it")
+            raise UnusableError("the exported archive contains no image")
         return [self._upload_manifest(config, layers) for config, layers in images]
 
     def _upload_manifest(self, config: bytes, layers: list[Layer]) -> oci.Part:
@@ -167,7 +167,7 @@ class Archive:
         try:
             platform = oci.read_platform(config)
         except ValueError as fault:
-            raise UnusableError(f"its configuration cannot be read: {fault}") from fault
+            raise UnusableError(f"the image configuration cannot be read: {fault}") from fault
         plain = all(layer.packed_by == "gzip" for layer in layers)
         kinds = (oci.MANIFEST, oci.CONFIG) if plain else (oci.OCI_MANIFEST, oci.OCI_CONFIG)
         manifest = oci.Manifest(
@@ -209,7 +209,7 @@ class Archive:
             parts = [self._layer(posixpath.normpath(name)) for name in image.layers or ()]
             whole = [part for part in parts if part is not None]
             if config is None or len(whole) < len(parts):
-                raise UnusableError("its archive lacks a part that it names")
+                raise UnusableError("the image archive is missing a part that its manifest lists")
             yield config, whole
 
     def _layer(self, name: str) -> Layer | None:
@@ -236,4 +236,4 @@ def _read(text: bytes, kind: type[_T]) -> _T:
     try:
         return decoding.from_json(text, kind)
     except (msgspec.DecodeError, UnicodeDecodeError) as fault:
-        raise UnusableError(f"its archive has a list that cannot be read: {fault}") from fault
+        raise UnusableError(f"the manifest of the image archive cannot be read: {fault}") from fault

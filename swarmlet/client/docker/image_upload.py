@@ -40,7 +40,7 @@ def upload(api: Api, reporter: Reporter, socket_path: str, images: Sequence[str]
         return brought
 
     def report(layer: Brought) -> None:
-        state = "sent" if layer.sent else "there already"
+        state = "sent" if layer.sent else "already exists"
         reporter.say(f"layer {layer.digest[:12]}  {amount(layer.size)}  {state}")
 
     for image in images:
@@ -63,7 +63,9 @@ def _exported(path: str, image: str) -> Iterator[IO[bytes]]:
         SwarmletError: There is no engine or no such image, or the archive cannot be used.
     """
 
-    def failed(detail: str, hint: str = "push it again: that goes on where this ended") -> SwarmletError:
+    def failed(
+        detail: str, hint: str = "push the image again; the upload resumes where it stopped"
+    ) -> SwarmletError:
         return error(Code.EXPORT_FAILED, image=image, path=path, detail=detail, hint=hint)
 
     target, has_answered = f"/images/{quote(image, safe='/:@')}", False
@@ -81,7 +83,8 @@ def _exported(path: str, image: str) -> Iterator[IO[bytes]]:
         raise failed(refusal.strerror or "") from refusal
     except OSError as failure:
         if has_answered:
-            raise failed(f"it went away: {failure}") from failure
+            raise failed(f"the connection to the container engine was lost: {failure}") from failure
         raise failed(
-            (failure.strerror or str(failure)).lower(), "start Docker or Podman, or name its  --engine SOCKET"
+            (failure.strerror or str(failure)).lower(),
+            "start Docker or Podman, or specify its socket with  --engine SOCKET",
         ) from failure

@@ -42,7 +42,8 @@ def engine_socket(chosen: str | None = None) -> str:
         return path.replace("\\", "/")
     if scheme not in {"", "unix"}:
         detail = (
-            f"{origin} names an engine behind {scheme}://, and images are read only through a socket here"
+            f"{origin} points to a container engine at {scheme}://, but images can be read only through a "
+            "local socket"
         )
         if not portable.HAS_UNIX_SOCKETS:
             raise usage_error(detail, f"set DOCKER_HOST to {address_of(_first_socket())}")

@@ -69,9 +69,12 @@ def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
     if size > _LARGE:
         largest = sorted(files, key=lambda file: -file.size)[:_NAMED]
         listed = ", ".join(f"{file.path} ({file.size / 1e6:.0f} MB)" for file in largest)
-        detail = f"it has {size / 1e6:.0f} MB, most of all {listed}"
+        detail = f"it is {size / 1000000.0:.0f} MB, and its largest files are {listed}"
         if size > _MOST:
-            hint = f"move data out of it, or into .gitignore; a package may have {_MOST // 10**9} GB"
+            hint = (
+                "move data out of the package, or list it in .gitignore; the limit for a package is "
+                f"{_MOST // 10**9} GB"
+            )
             raise error(Code.NOT_SENT, subject=f"the package {folder}", detail=detail, hint=hint)
         warn(f"the package {folder} is sent to the nodes: {detail}")
     parents = {parent.as_posix() for file in files for parent in Path(file.path).parents[:-1]}

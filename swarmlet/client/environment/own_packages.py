@@ -98,7 +98,8 @@ class OwnPackages:
         is_other_build = files.version != version and bool(_HARDWARE.search(files.version))
         if is_other_build and not is_locked:
             self.warnings.append(
-                f"{name} is {files.version} here, and nodes get {version}; for that build, give pip its index"
+                f"{name} has version {files.version} on this machine, but nodes get {version}; to use your "
+                "build, add its index to pip's configuration"
             )
         if is_other_build or not files.is_of_wheel:
             same, different = files.likeness(wheel)
@@ -119,13 +120,15 @@ class OwnPackages:
         here = None if files.is_built_here else pip.download_for_here(pin, self._uploads.temporary_folder())
         if here is not None and wheel_files.name_of(here.name).tags & files.tags:
             if (is_published := files.is_exactly(here)) and different:
-                self.warnings.append(f"nodes get {wheel.name}, whose {different[0]} differs from yours")
+                self.warnings.append(
+                    f"nodes get {wheel.name}, in which {different[0]} differs from your installed copy"
+                )
             return is_published
         if files.is_direct or different or not same:
             return False
         self.warnings.append(
-            f"your build of {name} does not fit all nodes, so they get {wheel.name} from pip's index. Its"
-            " Python files match yours, but its compiled code cannot be compared"
+            f"your build of {name} is not compatible with all nodes, so they get {wheel.name} from pip's "
+            "index. Its Python files match yours, but its compiled code cannot be compared"
         )
         return True
 

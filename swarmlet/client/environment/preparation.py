@@ -180,7 +180,7 @@ def prepare(
 
         raise without_nodes(api, "there is no node")
     if environment.requirements:
-        reporter.say(f"takes {len(environment.requirements)} packages from {environment.origin}")
+        reporter.say(f"using {len(environment.requirements)} packages from {environment.origin}")
     for file in environment.files:
         bring(api, file)
     asked = Requirements(environment.requirements, version, locked=environment.locked)
@@ -205,7 +205,10 @@ def _with_installed(
             if failure.code != Code.NO_PACKAGES:
                 raise
         choice = _with_own(api, asked, nodes, reporter)
-        reporter.warn("the requirements rule out some installed versions of what they need; pip chose others")
+        reporter.warn(
+            "the requirements conflict with some installed versions of their dependencies, so pip chose "
+            "other versions"
+        )
         return choice
     return _with_own(api, asked, nodes, reporter)
 

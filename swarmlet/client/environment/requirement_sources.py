@@ -49,7 +49,7 @@ def chosen(
     asked = None if script is None else _of_block(script, warn)
     if script is not None and asked is not None:
         locked = asked.script and uv_locks.of_script(asked.script, Path(), warn)
-        origin = f"the block of {script.name}"
+        origin = f"the script block of {script.name}"
         return (
             Source(_pinned(asked.packages), origin)
             if locked is None
@@ -88,7 +88,9 @@ def _with_imported(
     for name in named.intersection(imported):
         own = [one for one in locked if one.name == name]
         if not any(installed.satisfying(one._replace(marker="").line) for one in own):
-            warn(f"nodes get {name} {own[0].version} of {origin}, and this program runs with another version")
+            warn(
+                f"nodes get {name} {own[0].version} from {origin}, but this program runs with another version"
+            )
     further = installed.pinned([name for name in imported if name not in named], with_loaded=True)
     return Source((*lines, *(line for line in further if normal_name(line) not in named)), origin, locked)
 

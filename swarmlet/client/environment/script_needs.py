@@ -70,4 +70,6 @@ def warn_of_lacking(
     in_files = {file.path.partition("/")[0].partition(".")[0] for file in files}
     if lacking := sorted({*imported} - {*provided, *in_files}):
         names = few(lacking, _NAMED)
-        warn(f"the nodes will lack {names}: the code imports that, and none of its requirements has it")
+        warn(
+            f"the nodes will not have {names}: the code imports it, but none of the requirements provides it"
+        )

@@ -170,7 +170,7 @@ class Connection:
                 self._print(stream, b"\n")
         results = [result for result, _ in zip(wire.split(body), range(most + 1), strict=False)]
         if not 0 < len(results) <= most:
-            raise ConnectionError("it sent results of other calls")
+            raise ConnectionError("the worker sent results for other calls")
         return results
 
     def _read_frame(self) -> bytes | None:

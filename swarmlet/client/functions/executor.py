@@ -76,7 +76,7 @@ class SwarmExecutor(futures.Executor):
             ("buffersize", 1 if buffersize is None else buffersize),
         ):
             if number < 1:
-                raise wrong_value(f"{name} must be >= 1", "give a whole number from 1 on")
+                raise wrong_value(f"{name} must be >= 1", "pass a whole number, 1 or more")
         self._refuse_shut_down()
         until, rows = None if timeout is None else time.monotonic() + timeout, zip(*iterables, strict=False)
         with python_errors():

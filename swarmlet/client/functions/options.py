@@ -19,7 +19,7 @@ FIELDS: Final = tuple(WorkerFields.__annotations__)
 #: What to write for the arguments of other libraries.
 _MEANT: Final = {
     **{name: f'write  resources={{"{name}": ...}}' for name in ("cpu", "gpus", "memory")},
-    "chunksize": "leave it out: chunks follow the time that calls take",
+    "chunksize": "remove it: the chunk size adapts automatically to how long calls take",
     "initargs": "write  initializer=functools.partial(FUNCTION, ARGUMENTS)",
     "max_workers": "did you mean workers?",
 }
@@ -85,10 +85,10 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         )
         meant = "" if name in own else _MEANT.get(name) or near_miss(name, (*FIELDS, *own))
         raise usage_error(
-            f"Swarm.{method} has no argument {name}", meant or f"help(Swarm.{method}) lists them"
+            f"Swarm.{method} has no argument {name}", meant or f"help(Swarm.{method}) lists the arguments"
         )
     if workers is not None and workers > MOST_WORKERS:
-        raise usage_error(f"{workers} workers are too many", f"ask for at most {MOST_WORKERS}")
+        raise usage_error(f"{workers} workers are too many", f"use at most {MOST_WORKERS}")
     notes = Notes(assigned=assigned_by(initializer), places=places_of(fields.get("files")))
     first = None if initializer is None else function_of(initializer, notes, is_initializer=True)
     return WorkerOptions(

@@ -27,13 +27,18 @@ _OF_ENVIRONMENT: Final = re.compile(
     r'(?:<frozen os>|/os\.py)", line \d+, in __getitem__\n(?:    .*\n)*KeyError'
 )
 _KILLED: Final = -9
-MORE_MEMORY: Final = 'give each worker more, or fewer workers to a node, as by  resources={"memory": "4g"}'
-_IN_PARTS: Final = "return it in parts, or let a task write a file:  run(python=SCRIPT, outputs=[FILE])"
+MORE_MEMORY: Final = (
+    "give each worker more memory, which also puts fewer workers on a node, for example with  "
+    'resources={"memory": "4g"}'
+)
+_IN_PARTS: Final = (
+    "return the result in parts, or let a task write a file:  run(python=SCRIPT, outputs=[FILE])"
+)
 _INSTEAD: Final = {
     str(wire.TooLargeError()): _IN_PARTS,
     wire.OUT_OF_MEMORY: _IN_PARTS,
-    wire.NOT_AWAITED: "give a function that runs it, such as  lambda x: asyncio.run(FUNCTION(x))",
-    wire.NOT_RUN: "return a list, or give  lambda x: list(FUNCTION(x))",
+    wire.NOT_AWAITED: "pass a function that runs the coroutine, such as  lambda x: asyncio.run(FUNCTION(x))",
+    wire.NOT_RUN: "return a list, or pass  lambda x: list(FUNCTION(x))",
 }
 
 
@@ -76,9 +81,9 @@ def decode(kind: int, body: memoryview, subject: str, source: Source) -> Outcome
             return Outcome(failure=_exception(body, subject, source), size=len(body))
         detail = bytes(body).decode(errors="replace")
     except Exception as failure:  # noqa: BLE001 - objects unpickle themselves
-        detail = f"it cannot be read here ({type(failure).__name__}: {failure})"
+        detail = f"it cannot be decoded on this machine ({type(failure).__name__}: {failure})"
     hint = (
-        'return what JSON has, or trust the node:  results="pickle"'
+        'return only JSON types or, if you trust the node, use  results="pickle"'
         if source.is_json
         else "return plain data"
     )
@@ -113,15 +118,20 @@ def _advice(failure: Exception, traceback: str) -> str:
     """Return what helps against an exception that comes of a difference between this machine and a node."""
     if isinstance(failure, ModuleNotFoundError):
         if imports.resolve([failure.name or ""]).own:
-            return f"{failure.name} is your own module: name it in an import statement, so that it is sent"
-        return "name all packages that the function needs:  requirements=[...]"
+            return (
+                f"{failure.name} is your own module: import it with an import statement, so that it is sent "
+                "to the nodes"
+            )
+        return "list all packages that the function needs:  requirements=[...]"
     if isinstance(failure, MemoryError):
         return f"the worker is out of memory; {MORE_MEMORY}"
     if isinstance(failure, FileNotFoundError):
-        way = ", and under paths that are relative to your folder" * os.path.isabs(str(failure.filename))  # noqa: PTH117
-        return f"the node has only those files of this machine that  files=[...]  names{way}"
+        way = (", at paths relative to your working directory") * os.path.isabs(str(failure.filename))  # noqa: PTH117
+        return f"the node has only the local files that you list in  files=[...]{way}"
     name = str(failure.args[0]).strip("'") if isinstance(failure, KeyError) and failure.args else ""
-    way = f'environment variables stay on this machine: pass  env={{"{name}": ...}},  or use  secret_env='
+    way = (
+        f'environment variables are not sent to the nodes: pass  env={{"{name}": ...}},  or use  secret_env='
+    )
     return way if name and _OF_ENVIRONMENT.search(traceback) else ""
 
 
@@ -135,16 +145,19 @@ def _with_source(frame: re.Match[str]) -> str:
 def death_of(exit_code: int) -> Why:
     """Return how the process of a function has ended; the code is negative for a signal."""
     if exit_code == _KILLED:
-        return Why("its process was killed, most likely out of memory", Cause(CauseKind.OUT_OF_MEMORY))
+        return Why(
+            "the worker process was killed, most likely because it ran out of memory",
+            Cause(CauseKind.OUT_OF_MEMORY),
+        )
     if exit_code >= 0:
-        return Why(f"its process ended with exit code {exit_code}")
+        return Why(f"the worker process exited with code {exit_code}")
     names = {int(one): one.name for one in signal.Signals}
-    return Why(f"its process was killed by {names.get(-exit_code, f'signal {-exit_code}')}")
+    return Why(f"the worker process was killed by {names.get(-exit_code, f'signal {-exit_code}')}")
 
 
 def lost(subject: str, times: int, node: str, why: Why) -> SwarmletError:
     """Return the error of a call whose workers died or went away."""
-    hint = "try that call on this machine; if the node was at fault, allow more  retries="
+    hint = "try the same call on this machine; if the node caused the failure, increase  retries="
     return error(
         Code.WORKER_LOST,
         subject=subject,

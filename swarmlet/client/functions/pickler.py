@@ -271,8 +271,14 @@ def warn_of_paths(name: str, value: object, notes: Notes) -> None:
         return
     notes.warned.add(name)
     is_listed = notes.places.split(PurePath(path))
-    way = "use a relative path or a pathlib.Path" if is_listed else "name what they need in  files=[...]"
-    logger.warning("%s %s %s, which the nodes lack: %s", name, "is" if path is value else "has", path, way)
+    way = (
+        "use a relative path or a pathlib.Path"
+        if is_listed
+        else "list the files that the nodes need in  files=[...]"
+    )
+    logger.warning(
+        "%s %s %s, which does not exist on the nodes: %s", name, "is" if path is value else "has", path, way
+    )
 
 
 def can_send(value: object, most_bytes: int = wire.MOST_BYTES) -> bool:

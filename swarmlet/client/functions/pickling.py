@@ -21,7 +21,9 @@ from swarmlet.errors import Code, SwarmletError, error
 
 #: The inputs of a session that are searched for paths; that takes longer than a short call.
 _SEARCHED_INPUTS: Final = 20
-_INSTEAD_OF_LARGE: Final = "send it in parts, or put it into  files=[...]  and pass its name"
+_INSTEAD_OF_LARGE: Final = (
+    "send the data in parts, or save it to a file, list the file in  files=[...]  and pass the file name"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +70,7 @@ def function_of(
     except Exception as failure:
         used = (item for item in _variables(function).items() if item[0] not in own.assigned.maybe)
         culprit = next((one for one, value in used if not can_send(value)), "")
-        hint = f"make {culprit or 'that'} on the node: inside the function, or in an initializer"
+        hint = f"create {culprit or 'the object'} on the node: inside the function, or in an initializer"
         hint += f" that assigns it after  global {culprit}" if culprit else ""
         prefix = f"it uses {culprit}: " if culprit else ""
         raise _not_sent(
@@ -111,7 +113,7 @@ def _pickled(subject: str, values: Sequence[object], notes: Notes) -> Writer:
             pickler.dump(value)
     except Exception as failure:
         raise _not_sent(
-            subject, failure, "", "pass plain data, from which the function makes that"
+            subject, failure, "", "pass plain data, and create the object inside the function"
         ) from failure
     return file
 

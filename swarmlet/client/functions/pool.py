@@ -177,7 +177,9 @@ class Pool:
         for connection in connections:
             connection.interrupt()
         self._workload.stop()
-        closed = failure or start_faults.no_worker("the Swarm was closed", "take the results before that")
+        closed = failure or start_faults.no_worker(
+            "the Swarm was closed", "collect the results before closing the Swarm"
+        )
         for call in calls:
             call.finish(Outcome(failure=closed))
 
@@ -241,7 +243,9 @@ class Pool:
         """End the calls that will get no worker, and say why others have none yet."""
         view = self._workload.view
         if now - self._reachable > _DEAF_S:
-            raise start_faults.no_worker(f"none answers: {self._refusal}", f"stratoswarm logs {view.name}")
+            raise start_faults.no_worker(
+                f"no worker responds: {self._refusal}", f"stratoswarm logs {view.name}"
+            )
         if self._is_daemon:
             with self._changed:
                 waiting = (call for call in self._dispatcher.calls() if not call.holders)
@@ -378,4 +382,4 @@ class Pool:
             if now.reason and (now.state, now.restarts) != (replica.state, replica.restarts):
                 return Why(now.reason, cause_of(now))
             time.sleep(_LOOK_S / 2)
-        return Why("it has not answered for long" if isinstance(loss, TimeoutError) else str(loss))
+        return Why("the worker stopped responding" if isinstance(loss, TimeoutError) else str(loss))

@@ -96,7 +96,9 @@ class Results(Generic[T_co]):
             return
         if not self._is_asked:
             logger.warning(
-                "the map of %s is cancelled: nobody takes its results, as list() would", self._name
+                "the map of %s was cancelled, because its results were never read; iterate over them, for "
+                "example with list()",
+                self._name,
             )
         if threading.main_thread().is_alive():  # else the end of the program stops the workers
             # The collector may run under the pool's lock.
@@ -141,9 +143,9 @@ class Results(Generic[T_co]):
             raise LateError(
                 Code.WAIT_OVER,
                 workload=f"the map of {self._name}",
-                state=f"at work ({state})",
+                state=f"running ({state})",
                 seconds=f"{timeout:g}",
-                instead="give it a longer  timeout=,  or more workers",
+                instead="use a longer  timeout=,  or more workers",
             )
         if self._delivery.progress:
             TERMINAL.progress(f"{self._name}: {state}")

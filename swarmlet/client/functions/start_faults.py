@@ -31,10 +31,12 @@ def of_workload(view: WorkloadView, restarts: Mapping[str, int]) -> SwarmletErro
             in_python(view.remedy or "")
             or "change the constraints or resources;  stratoswarm nodes ls -o wide  shows the nodes"
         )
-        return no_worker(f"no node fits: {view.reason}", hint)
+        return no_worker(f"no suitable node: {view.reason}", hint)
     live = [replica for replica in view.assignments if replica.state not in TERMINAL]
     if live and all(_is_broken(replica, restarts) for replica in live):
-        return no_worker(f"they end as they start, on {live[0].node} with: {live[0].reason}", _logs(view))
+        return no_worker(
+            f"the workers exit as soon as they start; on {live[0].node}: {live[0].reason}", _logs(view)
+        )
     return None
 
 
@@ -54,14 +56,16 @@ def of_node(view: WorkloadView, node: str, waited_s: float) -> SwarmletError | N
 
 def of_absent(node: str, state: NodeState) -> SwarmletError:
     """Return the error for a node that is not connected."""
-    return no_worker(f"it is {state.in_words}", f"stratoswarm nodes inspect {node}", node)
+    return no_worker(f"the node is {state.in_words}", f"stratoswarm nodes inspect {node}", node)
 
 
 def of_ended(view: WorkloadView) -> SwarmletError:
     """Return the error for workers that have failed, or that somebody has stopped."""
     if view.state is WorkloadState.FAILED:
         return no_worker(view.reason, f"stratoswarm inspect {view.name}")
-    return no_worker(f"{view.name} was stopped", "call again;  stratoswarm audit  shows who stopped it")
+    return no_worker(
+        f"{view.name} was stopped", "repeat the call;  stratoswarm audit  shows who stopped the workers"
+    )
 
 
 def no_worker(detail: str, hint: str, node: str = "") -> SwarmletError:
@@ -72,7 +76,9 @@ def no_worker(detail: str, hint: str, node: str = "") -> SwarmletError:
 def status(view: WorkloadView) -> str:
     """Return what workers wait for while none is connected."""
     if view.waits_for in {WaitsFor.ROOM, WaitsFor.NODE}:
-        return f"waiting for {'room' if view.waits_for is WaitsFor.ROOM else 'a node'}: {view.reason}"
+        return (
+            f"waiting for {'free resources' if view.waits_for is WaitsFor.ROOM else 'a node'}: {view.reason}"
+        )
     return f"starting workers: {view.reason}" if view.reason else "starting workers"
 
 

@@ -153,7 +153,7 @@ def _content(file: IO[bytes], one: tarfile.TarInfo, size: int) -> Iterator[bytes
     """Yield a file with its header; if it ends early, zeros keep the archive readable."""
     left = one.size = size
     yield _header(one)
-    why = "it became shorter while it was read"
+    why = "the file was truncated while it was being read"
     try:
         while left and (data := file.read(min(left, _READ_BYTES))):
             left -= len(data)
@@ -164,7 +164,7 @@ def _content(file: IO[bytes], one: tarfile.TarInfo, size: int) -> Iterator[bytes
         yield bytes(min(left - done, _READ_BYTES))
     yield bytes(-one.size % tarfile.BLOCKSIZE)
     if left:
-        raise OSError(f"{why}, and its copy ends in zeros")
+        raise OSError(f"{why}, so the copy is padded with zeros")
 
 
 def _header(one: tarfile.TarInfo) -> bytes:

@@ -90,7 +90,7 @@ def _read_to_end(source: Source, name: str, left_out: list[str]) -> Iterator[Non
         yield
     except tarfile.ReadError as failure:
         source.finish()
-        left_out.append(f"{name}: its archive is damaged ({failure})")
+        left_out.append(f"{name}: the archive is damaged ({failure})")
     else:
         source.finish()
 
@@ -127,7 +127,7 @@ def _is_inside(path: Path, top: Path) -> bool:
 def _refuse_link(source: Source, member: tarfile.TarInfo) -> None:
     """Refuse the link that agents of earlier releases send in the place of the file that it leads to."""
     end = posixpath.normpath(posixpath.join(posixpath.dirname(source.path), member.linkname))
-    hint = f"copy that by itself:  stratoswarm cp {shlex.quote(f'{source.name}:{end}')} ."
+    hint = f"copy the link's target instead:  stratoswarm cp {shlex.quote(f'{source.name}:{end}')} ."
     detail = f"it is a link to {member.linkname}"
     raise error(Code.COPY_FAILED, workload=source.name, path=source.path, detail=detail, hint=hint)
 
@@ -143,13 +143,13 @@ def _write(archive: tarfile.TarFile, member: tarfile.TarInfo, top: Path, written
     path = top / member.name
     replaces = member.issym() or member.isfifo()
     if ".." in path.parts or not _is_inside(path.parent if replaces else path, top):
-        raise OSError("it leads out of the copy")
+        raise OSError("the path points outside the destination")
     if member.isdir():
         if os.path.lexists(path) and not path.is_dir():
-            raise OSError("it is there, and is not a folder")
+            raise OSError("the destination exists, and is not a folder")
         path.mkdir(member.mode & 0o755 | 0o700, exist_ok=True)
     elif path.is_dir() and not (replaces and path.is_symlink()):
-        raise OSError("it is there, and is a folder")
+        raise OSError("the destination exists, and is a folder")
     elif replaces:
         path.unlink(missing_ok=True)
         if member.issym():
@@ -168,10 +168,10 @@ def _content(archive: tarfile.TarFile, member: tarfile.TarInfo, top: Path, writt
     if member.islnk():
         first = top / member.linkname
         if first not in written or not _is_inside(first, top):
-            raise OSError("it is another name of a file that was not copied")
+            raise OSError("it is a hard link to a file that was not copied")
         return first.open("rb")
     if not member.isreg() or (content := archive.extractfile(member)) is None:
-        raise OSError("it is a device")
+        raise OSError("it is a device file")
     return content
 
 
@@ -179,7 +179,7 @@ def _write_file(content: IO[bytes], member: tarfile.TarInfo, path: Path) -> None
     """Write a file under a temporary name until it is complete; an existing one keeps its owner and mode."""
     exists = os.path.lexists(path)
     if exists and not path.is_file():
-        raise OSError("it is there, and is not a file")
+        raise OSError("the destination exists, and is not a file")
     if exists and not os.access(path.parent, os.W_OK):
         with path.open("wb") as file:
             shutil.copyfileobj(content, file)

@@ -111,4 +111,4 @@ def _cut_off(workload: str, api: Api) -> SwarmletError:
         api.workloads.get(workload)
     except SwarmletError as failure:
         return failure  # the coordinator itself has gone
-    return error(Code.EXEC_CUT_OFF, workload=workload, detail="the connection to its node ended")
+    return error(Code.EXEC_CUT_OFF, workload=workload, detail="the connection to the node was lost")

@@ -106,8 +106,11 @@ class Remote:
     def _ended(self, code: int, errors: bytes) -> None:
         """Note what the replica left out. tar names a socket, and exits with 0 all the same."""
         if code in {126, 127}:
-            why = "its image has no sh or no tar, which copying needs"
-            hint = "add them to the image, or bring files at the start:  stratoswarm run --file FILE IMAGE"
+            why = "the image has no sh or no tar, and copying needs both"
+            hint = (
+                "add them to the image, or upload files when the workload starts:  stratoswarm run --file "
+                "FILE IMAGE"
+            )
             raise error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
         lines = [
             line.removeprefix("tar: ")
@@ -116,22 +119,27 @@ class Remote:
         ]
         self.faults = [line for line in lines if (code and not _NO_FAULT.search(line)) or " ignored" in line]
         if len(errors) == _MOST_WORDS:
-            self.faults[-1:] = ["more files than can be named here"]
+            self.faults[-1:] = ["more files, which are not listed here"]
         elif code and not self.faults:
             self.faults = [f"exit code {code}"]
 
     def refused(self, why: str, *, here: bool = False) -> SwarmletError:
         """Return the error of a failed copy, with advice; ``here`` says that the fault is on this machine."""
         if here:
-            hint = "fix that on this machine if you need it, and run the same command again"
+            hint = "if you need those files, fix the problem on this machine and run the same command again"
         elif self._is_kept:
             hint = f"stratoswarm logs {self.name}"
         elif self._into and re.search("(?i)permission denied|read-only", why):
             place = f"{self.name}:{'/tmp' if self.path == '.' else ''}"  # noqa: S108 - inside the replica
-            hint = f"choose a place that it may write, such as a volume, or  stratoswarm cp FILE {place}"
+            hint = (
+                "choose a path that the workload can write to, such as a volume, or  stratoswarm cp FILE "
+                f"{place}"
+            )
         else:
             place = posixpath.dirname(self.path.rstrip("/")) or ("/" if self.path == "/" else ".")
-            hint = f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  shows what it has there"
+            hint = (
+                f"stratoswarm exec {self.name} -- ls -la {shlex.quote(place)}  lists the files at that path"
+            )
         return error(Code.COPY_FAILED, workload=self.name, path=self.path, detail=why, hint=hint)
 
     def lacks_folder(self, folder: str) -> SwarmletError:
@@ -208,7 +216,7 @@ def open_source(
             raise
         return open_remote(kept=True)  # says that the task has not ended, unless it has by now
     if {task.state for task in newest_tasks(view, replica)} != {AssignmentState.SUCCEEDED}:
-        warn(f"{path} may be incomplete: its task {'did not succeed' if has_ended else 'still runs'}")
+        warn(f"{path} may be incomplete: the task {'did not succeed' if has_ended else 'is still running'}")
     return remote
 
 
@@ -246,15 +254,15 @@ def refuse_target(target: str, sources: int) -> None:
         if not needed.is_dir():
             raise _no_folder(needed)
         if path.exists() and (kind := special(path.stat().st_mode)):
-            hint = f"write  /dev/stdout > {shlex.quote(target)}  in its place"
-            raise usage_error(f"{target} is neither a file nor a folder, but {kind}", hint)
+            hint = f"write  /dev/stdout > {shlex.quote(target)}  instead"
+            raise usage_error(f"{target} is {kind}, not a file or a folder", hint)
     except OSError as failure:
         detail = f"{target} cannot be written: {(failure.strerror or '').lower()}"
         raise usage_error(detail, "choose another folder") from None
 
 
 def _no_folder(folder: Path) -> SwarmletError:
-    return usage_error(f"there is no folder {folder} here", f"mkdir -p {shlex.quote(str(folder))}")
+    return usage_error(f"there is no folder {folder} on this machine", f"mkdir -p {shlex.quote(str(folder))}")
 
 
 def usable_sources(sources: Iterable[str]) -> tuple[list[str], list[SwarmletError]]:
@@ -264,14 +272,15 @@ def usable_sources(sources: Iterable[str]) -> tuple[list[str], list[SwarmletErro
         try:
             if source == "-":
                 raise usage_error(
-                    "- stands for a tar archive, which is copied alone", "copy the others first"
+                    "- (a tar archive on standard input) cannot be combined with other sources",
+                    "copy the other files separately",
                 )
             if descriptor_of(source) is None:
                 os.stat(source)  # noqa: PTH116 - Path drops the slash of "file/"
                 refuse_special(Path(source))
             usable.append(source)
         except (FileNotFoundError, NotADirectoryError):
-            refusals.append(usage_error(f"there is no file {source} here", "check the path"))
+            refusals.append(usage_error(f"there is no file {source} on this machine", "check the path"))
         except OSError as failure:
             detail = f"{source} cannot be read: {(failure.strerror or '').lower()}"
             refusals.append(usage_error(detail, "check the path"))
@@ -290,7 +299,7 @@ def _named(sources: Sequence[str], remote: Remote, *, several: bool) -> list[tup
         return [(source, _own_name(portable.with_slashes(source))) for source in sources]
     if several:
         detail = f"{remote.path} is not a folder in the workload, and there are several files to copy"
-        raise usage_error(detail, "name a folder that exists")
+        raise usage_error(detail, "specify a folder that exists")
     name = _own_name(remote.path)
     if not name or (remote.path.endswith("/") and not Path(sources[0]).is_dir()):
         raise remote.lacks_folder(remote.path.rstrip("/"))

@@ -59,7 +59,7 @@ def follow(
     def missing() -> str:
         if "tail" not in _rest(query, received)[0]:
             return ""
-        return "; to see what the workload writes meanwhile, run  stratoswarm logs  without --follow"
+        return "; to see the logs from this gap later, run  stratoswarm logs  without --follow"
 
     yield from _patiently(read_once, say, missing, most_s)
 
@@ -122,7 +122,7 @@ def _patiently(
         else:
             return
         if not again:
-            say(f"the coordinator does not answer; waiting for it to come back{missing()}")
+            say(f"the coordinator is not responding; waiting for it to come back{missing()}")
         again = True
         time.sleep(_PAUSE_S)
 

@@ -146,9 +146,9 @@ class _Reader:
             return dict(self._files[path])
         try:
             if self._count > MOST_FILES:
-                raise ValueError(f"there are more than {MOST_FILES} files")  # noqa: TRY301 - told as others are
+                raise ValueError(f"the project uses more than {MOST_FILES} Compose files")  # noqa: TRY301 - told as others are
             if path.startswith(_REMOTE):
-                raise ValueError(f"{path[:80]} is on another machine: copy it here and name the copy")  # noqa: TRY301
+                raise ValueError(f"{path[:80]} is a remote file: download it, and use the local copy")  # noqa: TRY301
             root, faults = self._disk.read(path)
             if "workloads" in parts_of(root) or not isinstance(root.content, dict):
                 raise ValueError(f"{path} is not a Compose file")  # noqa: TRY301
@@ -170,11 +170,16 @@ class _Reader:
         parts = parts_of(entry)
         names = [text_of(path) for path in items_of(parts.get("path") if parts else entry)]
         if not names or not all(names):
-            self._faults.append(entry.fault("it has to name a file, such as  - path: common/compose.yaml"))
+            self._faults.append(
+                entry.fault("the entry must specify a file, such as  - path: common/compose.yaml")
+            )
             return {}
         paths = [name if name.startswith(_REMOTE) else join(project.folder, name) for name in names]
         if len(project.within) > MOST_DEPTH:
-            text = f"more than {MOST_DEPTH} files include each other in a row: include them from one file"
+            text = (
+                f"includes are nested more than {MOST_DEPTH} levels deep: include the files from one "
+                "top-level file"
+            )
             raise TooLargeError(text, entry.line, entry.path)
         if paths[0] in project.within:
             way = " > ".join((*project.within[project.within.index(paths[0]) :], paths[0]))
@@ -221,7 +226,10 @@ class _Reader:
         if base is None:
             return own
         if len(seen) >= MOST_DEPTH:
-            text = f"more than {MOST_DEPTH} services extend each other in a row: let them extend one base"
+            text = (
+                f"extends is nested more than {MOST_DEPTH} levels deep: let the services extend one common "
+                "base"
+            )
             raise TooLargeError(text, base.line, base.path)
         base = fill(base, project.variables, self._missing, self._budget)
         other = text_of(base) or text_of(parts_of(base).get("service"))
@@ -229,7 +237,7 @@ class _Reader:
         if file:
             origin = self._origin(file, base, project)
         if (origin.path, other) in (*seen, (origin.path, "" if file else name)):
-            self._faults.append(base.fault("it extends itself"))
+            self._faults.append(base.fault("the service extends itself"))
         elif other in origin.services:
             extended = self._service(other, origin, (*seen, (origin.path, other)))
             if seen:  # each link of a row merges all that lies under it again

@@ -15,14 +15,19 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import MOST_LOCAL_NAMES, SERVICE_NAME, UNREACHABLE_NAME
 from swarmlet.model.workload import MOST_NAMES
 
-_TOO_MANY_NAMES: Final = "it has {} names, counting its  aliases, and the limit is {}: remove some"
+_TOO_MANY_NAMES: Final = (
+    "the service has {} names, including its  aliases, but the limit is {}: remove some aliases"
+)
 
 
 def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
-        text = "is false, so the services spread over nodes, where their names work only for TCP ports"
+        text = (
+            "is false, so the services are spread over nodes and can reach each other by name only on TCP "
+            "ports"
+        )
         lost.append(choice.fault(text))
         return True
     networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
@@ -36,9 +41,12 @@ def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
     for service in services.values():
         for place in service.after.values():
             if text_of(place) != "started":
-                yield place.fault("the service starts at once, and restarts until its dependencies answer")
+                yield place.fault(
+                    "is not waited for: the service starts immediately, and restarts until its dependencies "
+                    "are reachable"
+                )
         if service.network_of is not None:
-            yield service.network_of.fault("is ignored: services on several nodes share no network")
+            yield service.network_of.fault("is ignored: services on different nodes cannot share a network")
 
 
 def connected(
@@ -116,7 +124,7 @@ def _share_network(
     wanted = text_of(place)
     other = next((candidate for candidate, names in known.items() if wanted in names), name)
     if other == name:
-        missing = f"there is no other service {wanted[:63]} in this file, whose network it could have"
+        missing = f"cannot share the network of {wanted[:63]}: this file has no other service with that name"
         # Not at the key itself, which can be left out: a program behind a VPN must not get past it.
         faults.append(Fault(place.line, f"services.{name}", missing))
         return
@@ -148,7 +156,7 @@ def _unreachable(services: Mapping[str, Service]) -> Iterator[Fault]:
             if other not in services:
                 yield place.fault(f"there is no service {other}, or its profile is not active")
             elif name in needed[other]:
-                yield place.fault(f"{name} and {other} wait for each other")
+                yield place.fault(f"{name} and {other} depend on each other, so neither can start")
 
 
 def _needed_by(name: str, services: Mapping[str, Service]) -> set[str]:

@@ -13,7 +13,7 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import OPEN_SCRATCH
 
 _NOT: Final = "is ignored: "
-_ENDLESS: Final = "a service restarts however often it fails"
+_ENDLESS: Final = "a service is restarted no matter how often it fails"
 
 
 @enum.unique
@@ -49,9 +49,9 @@ class Difference(enum.Enum):
         "Files written outside volumes are lost whenever the container restarts, including after a crash"
     )
     SETUID = "", "", (
-        "No program gains privileges through  sudo  or setuid, unless its service is privileged or has"
-        " NET_RAW. pgAdmin notices that, and listens on 8080 instead of 80: add  PGADMIN_LISTEN_PORT=80  to"
-        " its variables"
+        "No program can gain privileges through  sudo  or setuid, unless its service is privileged or has "
+        "NET_RAW. Because of this, pgAdmin listens on 8080 instead of 80: add  PGADMIN_LISTEN_PORT=80  to "
+        "its variables"
     )
     CAPABILITIES = "", "", (
         "Root lacks AUDIT_WRITE, FSETID, MKNOD, NET_RAW and SETPCAP. The  ping  command uses the kernel's"
@@ -63,8 +63,8 @@ class Difference(enum.Enum):
         " kills containers before other programs"
     )
     PROCESSES = "", "", (
-        "A container has at most 4096 processes and threads, and with  pids_limit  at most a quarter of the"
-        " node's limit"
+        "A container can have at most 4096 processes and threads or, with  pids_limit,  at most a quarter "
+        "of the node's limit"
     )
     OUTPUT = "", "", "The node keeps logs for  stratoswarm logs  and ignores  logging.options"
     NOTES = "", "", (
@@ -72,73 +72,87 @@ class Difference(enum.Enum):
         " file. Host names with a network suffix do not resolve, such as  db.shop_default"
     )
     VARIABLES = "", "", (
-        "Containers get variables that begin with  SWARM_  too. A name without a value does not remove a"
-        " variable of the image, and values in an  env_file  cannot refer to the service's  environment"
+        "Containers get extra variables that begin with  SWARM_  as well. A variable without a value does "
+        "not unset a variable of the image, and values in an  env_file  cannot refer to the service's  "
+        "environment"
     )
     SCRATCH = "", "", (
-        "A  tmpfs  without a size holds 64 MB, and programs can run from it. Every user can write to  /run "
-        " and to  /tmp  also with  read_only"
+        "A  tmpfs  without a size holds 64 MB, and programs can run from it. Even with  read_only,  every "
+        "user can write to  /run  and  /tmp"
     )
     OWNERS = "", "", "A new volume and a  tmpfs  belong to the service's  user,  not to root as in Compose"
     SECRETS = "", "", (
-        "The file of a secret belongs to the user of its container, who can only read it. A config file has"
-        " mode 644, or 755 if its mode is executable"
+        "A secret file belongs to the container's user and is read-only. A config file has mode 644, or 755 "
+        "if its mode is executable"
     )
-    RETURNS = "", "", "A service without  restart  restarts after a reboot, and when a signal killed it"
+    RETURNS = "", "", (
+        "A service without a  restart  policy still restarts after a reboot, and after it is killed by a "
+        "signal"
+    )
 
     # ---- how it starts
 
     SHELL_SIGN = "command entrypoint", "as one string with a shell operator", (
-        "is cut off before {}, as under Compose, because no shell reads it. To use a shell, write  sh -c"
-        " '...'"
+        "is cut off before {}, as in Docker Compose, because the command does not run in a shell. To use a "
+        "shell, write  sh -c '...'"
     )
     SOCKET_LABELS = "volumes", "with the engine's socket, beside services with labels", (
-        "shows containers without the  labels  of this file, so Traefik or Homepage cannot discover services"
-        " by label"
+        "lists containers without the  labels  from this file, so Traefik or Homepage cannot discover "
+        "services by label"
     )
-    SECCOMP_FILE = "security_opt", "with a file for seccomp, in a privileged service", (
-        _NOT + "the engine's default profile applies. For none, write  seccomp:unconfined"
+    SECCOMP_FILE = "security_opt", "with a file for seccomp, in a privileged service", _NOT + (
+        "the container engine's default seccomp profile applies. To turn seccomp off, write  "
+        "seccomp:unconfined"
     )
-    PULL_POLICY = "pull_policy", "of another kind", (
-        _NOT + "it may be always, daily, weekly, every_12h, missing, never or build"
+    PULL_POLICY = "pull_policy", "with another value", (
+        _NOT + "the supported values are always, daily, weekly, every_12h, missing, never and build"
     )
-    REFRESH = "pull_refresh_after", "", _NOT + "write  pull_policy: every_12h"
-    HOOKS = "post_start pre_stop", "", (
-        _NOT + "its commands do not run. Put them into  pre_start  or into the service's own command"
+    REFRESH = "pull_refresh_after", "", _NOT + "to pull images regularly, write  pull_policy: every_12h"
+    HOOKS = "post_start pre_stop", "", _NOT + (
+        "this hook is not supported, so its commands do not run. Move them to  pre_start  or to the "
+        "service's command"
     )
     PLUGINS = "models provider use_api_socket", "", (
-        _NOT + "this Docker feature is not available. Run what the service needs as another service"
+        _NOT + "this Docker feature is not supported. Add what the service needs as a separate service"
     )
-    GRACE = "stop_grace_period", "above 10m", _NOT + "a service is killed 10 minutes after its stop signal"
+    GRACE = "stop_grace_period", "above 10m", _NOT + (
+        "the maximum is 10 minutes, after which a stopping service is killed"
+    )
     TERMINAL = "tty", "", (
         "keeps standard input open, but allocates no terminal: a program may buffer its output, or print no"
         " colours"
     )
     TEMPLATE = "hostname template_driver", "with a template", _NOT + "Swarm templates are not expanded"
     VARIABLE_TEMPLATE = "environment", "with a template", (
-        "has a Swarm template, which is not expanded; see $SWARM_NODE_NAME and $SWARM_INDEX"
+        "contains a Docker Swarm template, which is not expanded; use $SWARM_NODE_NAME or $SWARM_INDEX "
+        "instead"
     )
     DOLLAR = ".env env_file", "with a backslash before a dollar sign", (
-        "expands a variable after a backslash, where Compose keeps the $; use single quotes to keep it"
+        "expands a variable after a backslash, although Docker Compose would keep the $; use single quotes "
+        "to keep the $"
     )
     LOG_DRIVER = "logging.driver", "with an external destination", (
         _NOT + "the service's logs are available only through  stratoswarm logs"
     )
-    PROXY_LABELS = "labels", "for Traefik or Caddy that define no HTTP route", (
-        _NOT + "no proxy finds the service by these labels. Add  x-domain,  or  ports  for other protocols"
+    PROXY_LABELS = "labels", "for Traefik or Caddy that define no HTTP route", _NOT + (
+        "a proxy cannot discover the service by these labels. Add  x-domain  for HTTP, or  ports  for "
+        "other protocols"
     )
     NO_DOMAIN = "labels environment", "with a route that cannot become a domain", (
-        "gives no domain for {}. To serve it, write  x-domain"
+        "does not create a domain for {}. To serve that route, add  x-domain"
     )
     SHORTER_GUARD = "labels", "with a list of addresses for a path", (
-        "restricts access to this path and the paths below it. A longer name, such as  /admin.php  beside"
-        "  /admin,  stays open: list it in  x-domain"
+        "restricts access only to this path and the paths below it. A path that merely starts the same, "
+        "such as  /admin.php  for  /admin,  stays open: to protect it, list it in  x-domain"
     )
     PROXY = "image", "of a proxy with the engine's socket, in a file with domains", (
-        "is left out, with its ports and settings: the cluster's own proxy serves the domains of this file"
+        "is not deployed, and its ports and settings are ignored: the cluster's built-in proxy serves the "
+        "domains of this file"
     )
-    QUICK_CHECK = "healthcheck.interval", "below a second", _NOT + "the check runs once a second"
-    RESTART_LIMIT = "restart", "with a number", f"sets no limit here: {_ENDLESS}"
+    QUICK_CHECK = "healthcheck.interval", "below a second", _NOT + (
+        "the shortest interval is one second, so the health check runs once a second"
+    )
+    RESTART_LIMIT = "restart", "with a number", f"does not limit the number of restarts: {_ENDLESS}"
     ATTEMPTS = "max_attempts", "", _NOT + _ENDLESS
     DELAY = "restart_policy.delay", "above 10 s", (
         _NOT + "the delay between restarts starts at one second, and grows"
@@ -147,30 +161,36 @@ class Difference(enum.Enum):
     # ---- rights
 
     RARE_CAPABILITY = "cap_add", "with AUDIT_WRITE, FSETID, MKNOD, SETPCAP or SYS_NICE", (
-        _NOT + "no container has this capability, and most programs run without it"
+        _NOT + "this capability is not available to containers. Most programs run without it"
     )
-    MODULES = "cap_add", "with SYS_MODULE", _NOT + "for a missing module run  modprobe  on the node"
-    CLOCK = "cap_add", "with SYS_TIME", _NOT + "the node sets its own clock"
+    MODULES = "cap_add", "with SYS_MODULE", _NOT + (
+        "containers cannot load kernel modules. If a module is missing, run  modprobe  on the node"
+    )
+    CLOCK = "cap_add", "with SYS_TIME", _NOT + "containers cannot set the clock; the node keeps its own time"
     PING = "command entrypoint healthcheck image", "with ping, or a known monitor", (
-        "may use a  ping  that needs raw sockets: if that is not permitted, add  cap_add: [NET_RAW]"
+        "may use a  ping  that needs raw sockets: if ping fails with a permission error, add  cap_add: "
+        "[NET_RAW]"
     )
     SANDBOX = "credential_spec isolation runtime security_opt", "", (
-        _NOT + "the sandbox is the same for all workloads, and most programs run in it"
+        _NOT + "all workloads run in the same sandbox, which cannot be changed. Most programs work in it"
     )
-    NAMESPACES = "cgroup ipc pid userns_mode uts", "", _NOT + "each container has the engine's default"
-    GROUPS = "group_add", "", (
-        _NOT + "the container gets the groups of its devices. For another group, write  user: UID:GID"
+    NAMESPACES = "cgroup ipc pid userns_mode uts", "", _NOT + (
+        "each container uses the container engine's default for this namespace"
+    )
+    GROUPS = "group_add", "", _NOT + (
+        "the container is added only to the groups that own its devices. To use another group, write  "
+        "user: UID:GID"
     )
     DEVICE_RIGHTS = "devices", "if read-only", (
-        "is also writable: devices are always shared for reading and writing"
+        "is not read-only: devices are always mounted for reading and writing"
     )
     CONFIG_OWNER = "configs", "with an owner or a private mode", (
         _NOT + "the file belongs to root, and every user of the container can read it"
     )
     SECRET_OWNER = "secrets", "with an owner or a mode", (
-        _NOT + "the program can read the file, and nobody can write it"
+        _NOT + "the secret file is always readable by the container's program, and read-only"
     )
-    SCRATCH_OPTIONS = "tmpfs", "with options", "is without {}: " + OPEN_SCRATCH
+    SCRATCH_OPTIONS = "tmpfs", "with options", "is mounted without the options {}: " + OPEN_SCRATCH
 
     # ---- limits
 
@@ -179,49 +199,63 @@ class Difference(enum.Enum):
         _NOT + "services share all CPUs equally. To limit a service, write  cpus: 0.5",
     )
     RESERVES = "mem_reservation reservations.cpus reservations.memory", "", (
-        "is ignored without a warning: a node reserves what  mem_limit  and  cpus  say"
+        "is ignored without a warning: a node reserves the amounts in  mem_limit  and  cpus"
     )
     SWAP = "mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "", (
         _NOT + "a service is killed when its memory and swap together exceed  mem_limit"
     )
-    DISKS = "blkio_config cgroup_parent storage_opt", "", _NOT + "the service runs without these limits"
-    ULIMITS = "ulimits", "of another kind", _NOT + "it may be core, fsize, memlock, nofile, nproc or stack"
-    ALL_GPUS = "gpus reservations.devices", "without a number", "gets one GPU: for more, write  count: 2"
-    GPU_IDS = "device_ids", "", _NOT + "each node chooses free GPUs"
-    SWARM = "generic_resources max_replicas_per_node", "", _NOT + "choose nodes by  placement.constraints"
-    ROLES = "placement.constraints", "on a role or a system", _NOT + "every node can run workloads"
+    DISKS = "blkio_config cgroup_parent storage_opt", "", _NOT + (
+        "these limits are not supported, so the service runs without them"
+    )
+    ULIMITS = "ulimits", "with another limit", _NOT + (
+        "the supported limits are core, fsize, memlock, nofile, nproc and stack"
+    )
+    ALL_GPUS = "gpus reservations.devices", "without a number", (
+        "gives the service only one GPU: for more, specify a number such as  count: 2"
+    )
+    GPU_IDS = "device_ids", "", _NOT + "the node chooses which of its free GPUs the service gets"
+    SWARM = "generic_resources max_replicas_per_node", "", _NOT + (
+        "this Docker Swarm setting is not supported. To choose nodes, use  placement.constraints"
+    )
+    ROLES = "placement.constraints", "on a role or a system", _NOT + (
+        "constraints on a node's role or operating system are not supported, because every node can run "
+        "workloads"
+    )
 
     # ---- the network
 
     RESOLVER = "dns dns_opt dns_search", "", (
         _NOT + "the container uses the DNS servers of its node. For individual names, write  extra_hosts"
     )
-    DOMAIN = "domainname", "", _NOT + "write the whole name as  hostname"
+    DOMAIN = "domainname", "", _NOT + "to set a domain, write the fully qualified name in  hostname"
     HOST_NAME = "aliases container_name links", "with other characters", (
-        _NOT + "a host name has letters, digits, and inner . _ -"
+        _NOT + "a host name can contain only letters and digits, with . _ - between them"
     )
     SECOND_ADDRESS = "extra_hosts", "with several addresses for a name", (
         _NOT + "only the last address of a name is used"
     )
-    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips mac_address", "", (
-        _NOT + "services find each other by name, at addresses that change"
+    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips mac_address", "", _NOT + (
+        "fixed addresses are not supported. Services find each other by name, and their addresses can "
+        "change"
     )
     ONE_NETWORK = "networks", "if there are several", (
         "is merged with the app's other networks: all services can reach each other"
     )
-    INTERNAL = "networks.internal", "", _NOT + "its services can reach the internet"
+    INTERNAL = "networks.internal", "", _NOT + "the services in this network can still reach the internet"
     LAN = "networks.driver", "macvlan or ipvlan", (
-        _NOT + "services get no address in your LAN; publish their ports"
+        _NOT + "services do not get their own address in your LAN; publish their ports instead"
     )
     EXTERNAL = "networks.external", "", (
-        "connects to the TCP ports of the cluster's other apps that name this network, as  external  or by"
-        "  name,  and not to containers that Docker runs outside the cluster"
+        "connects only to the TCP ports of other apps in the cluster that use the same network (as  "
+        "external  or by  name), not to Docker containers outside the cluster"
     )
-    EXTERNAL_LINKS = "external_links", "", _NOT + "put both services into one  external  network"
-    PORT_CHOICE = "ports", "with a range for one port", "is published at the first port of its range"
+    EXTERNAL_LINKS = "external_links", "", _NOT + (
+        "to connect the two services, put both into the same  external  network"
+    )
+    PORT_CHOICE = "ports", "with a range for one port", "is published only on the first port of the range"
     MAIL = "ports", "with port 25", (
-        "may make all senders appear to come from one internal address: a mail server must not trust that"
-        " network, and then cannot check SPF. It sees all addresses with  network_mode: host"
+        "may make all senders appear to come from one internal address, so a mail server must not trust "
+        "that network and cannot check SPF. To see the real addresses, use  network_mode: host"
     )
     # fmt: on
 

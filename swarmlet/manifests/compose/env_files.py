@@ -87,7 +87,8 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
     if unset:
         names = few([f"${name}" for name in sorted(unset)], _NAMED)
         notice = (
-            f"uses an empty value for {names}, which is not set:  single quotation marks keep a $ as it is"
+            f"uses an empty value for {names}, which is not set. To keep a literal $, put the value in "
+            "single quotes"
         )
         notices.append(Fault(1, PurePath(path).name, notice))
     if re.search(_ESCAPED_VARIABLE, text):

@@ -80,7 +80,10 @@ class Fields:
 
     def _ask(self, value: Value, right: str, what: str) -> None:
         """Record that the owner of a device has to allow something."""
-        text = f"it {what}. An owner allows that by  stratoswarm nodes grant NODE --allow {right}"
+        text = (
+            f"the service {what}, which needs permission. To grant it, an administrator runs  stratoswarm "
+            f"nodes grant NODE --allow {right}"
+        )
         self.asks.append(Ask(right, value.fault(text)))
 
     def _refuse(self, value: Value, why: str) -> None:
@@ -106,7 +109,7 @@ class Fields:
         text = text_of(value)
         parts = _DURATION.findall(text)
         if not parts or "".join(number + unit for number, unit in parts) != text:
-            self._refuse(value, f"{text[:40]!r} is not a length of time such as 1m30s")
+            self._refuse(value, f"{text[:40]!r} is not a duration such as 1m30s")
             return value._replace(content="1")
         seconds = sum(float(number) * _SECONDS[unit] for number, unit in parts)
         return value._replace(content=f"{seconds:.3f}".rstrip("0").rstrip("."), quoted=True)

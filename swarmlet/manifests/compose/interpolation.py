@@ -61,14 +61,14 @@ class Missing:
         names = few([self._reasons.get(name, name) for name in sorted(self._unset.keys() - {_FILE})], _NAMED)
         if not self._advice:
             alone, several = (
-                "has nothing for {}, which is not set",
-                "and others lack variables that are not set: {}",
+                "uses an empty value for {}, which is not set",
+                "and other fields use empty values for variables that are not set: {}",
             )
             notice = alone if len(self._unset) == 1 else several
             self._lost.append(first.fault(notice.format(names)))
             return
-        sets = f", which would set {names}" if names else ""
-        fault = first.fault(f"there is no {_FILE} beside the file{sets}:  {self._advice}")
+        sets = f", so these variables are not set: {names}" if names else ""
+        fault = first.fault(f"there is no {_FILE} next to the Compose file{sets};  {self._advice}")
         (self._faults if self._is_needed else self._lost).append(fault)
 
 

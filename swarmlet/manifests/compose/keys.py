@@ -58,7 +58,7 @@ def misspelt(root: Value) -> Iterator[Fault]:
         meant = _MEANT.get(name) if known == _SERVICE else None
         near = meant or next(iter(difflib.get_close_matches(name[:60], known.split(), 1, _LIKE)), None)
         if near is not None:
-            yield from (value.fault(f"Compose has no such key; did you mean {near}?") for value in values)
+            yield from (value.fault(f"unknown Compose key; did you mean {near}?") for value in values)
 
 
 def _unknown_keys(root: Value) -> Iterator[tuple[str, str, Value]]:
@@ -87,7 +87,7 @@ _EXTENSIONS: Final = tuple(name for name in KEYS if name.startswith("x-"))
 def misspelt_extension(name: str) -> Iterator[str]:
     """Yield the warning for a key of a service that is nearly one of our extensions."""
     if name.startswith("x-") and name not in _EXTENSIONS and (hint := near_miss(name, _EXTENSIONS, 0.85)):
-        yield f"is ignored, as every unknown extension: {hint}"
+        yield f"is an unknown extension, and is ignored: {hint}"
 
 
 def is_external(value: Value | None) -> bool:

@@ -14,7 +14,9 @@ from swarmlet.model.names import LABEL_KEY
 from swarmlet.model.spec import MOST_PIDS, MOST_SPREAD_LABELS
 from swarmlet.model.update_policy import MOST_UNAVAILABLE
 
-_GPU_COUNT: Final = "nodes have different numbers of GPUs: say how many each replica needs,  count: 1"
+_GPU_COUNT: Final = (
+    "nodes have different numbers of GPUs: specify how many each replica needs, such as  count: 1"
+)
 #: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
 _SILENT_DEPLOY: Final = frozenset({
     "delay", "endpoint_mode", "labels", "max_failure_ratio", "rollback_config", "window",
@@ -65,7 +67,7 @@ class Placement(Fields):
             self._fields["retries"] = value._replace(content=times or "0")
         elif policy != "on-failure":
             self._refuse(
-                value, f"{policy[:40]!r} is not known: it may be no, always, on-failure, unless-stopped"
+                value, f"unknown restart policy {policy[:40]!r}: use no, always, on-failure or unless-stopped"
             )
         elif times:
             self._lose(value, Difference.RESTART_LIMIT)

@@ -58,7 +58,7 @@ def with_free_ports(
     if refused:
         entry, port, holder = refused[0]
         verb = f"and {len(refused) - 1} more are" if refused[1:] else "is"
-        why = f"{holder} has port {port}. For another one, write  PORT:{port}"
+        why = f"{holder} already uses port {port}. To publish on another port, write  PORT:{port}"
         lost.append(entry.fault(f"{verb} not published: {why}"))
     return settled
 
@@ -112,7 +112,9 @@ def with_proxy_protocol(workload: Value, targets: Collection[Value], faults: lis
         found = [at for at, port in ports.items() if str(port.port) == text_of(target) and not port.is_udp]
         if not found:
             faults.append(
-                target.fault("it has to be a TCP port of the container that  ports  publishes, such as 80")
+                target.fault(
+                    "the value must be a TCP port of the container that is listed in  ports,  such as 80"
+                )
             )
         for position in found:
             given = asdict(ports[position]) | {"proxy_protocol": "true"}

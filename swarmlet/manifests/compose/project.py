@@ -37,8 +37,9 @@ _EXAMPLES: Final = (
 #: Most devices that one notice names.
 _NAMED: Final = 6
 _NOT_BUILT: Final = (
-    "no container engine here can build it: build it elsewhere,  stratoswarm image push  it, and name it as"
-    "  image;  or start Docker, or Podman's  podman.socket"
+    "cannot build the image, because no container engine is available on this machine: start Docker or "
+    "Podman's  podman.socket;  or build the image elsewhere, upload it with  stratoswarm image push  and set "
+    "its name as  image"
 )
 
 
@@ -111,8 +112,8 @@ class Project:
         example = next((name for name in _EXAMPLES if self.has(name)), None)
         target = posixpath.join(self._folder.typed, ".env")
         if example is None:
-            return f"write {target} with a line  NAME=VALUE  for each"
-        return f"cp {posixpath.join(self._folder.typed, example)} {target}  begins one"
+            return f"create {target} with a line  NAME=VALUE  for each variable"
+        return f"cp {posixpath.join(self._folder.typed, example)} {target}  creates one from the example"
 
     # ---- what ``assembly.Disk`` asks for
 
@@ -200,12 +201,20 @@ class Project:
         self.unlent = [*self._unlent(converted.root)]
         if self.unlent:
             paths = few([fault.text for fault in self.unlent], _NAMED)
-            several = f"and others are not shared by any node ({paths}):  --without devices  leaves them out"
+            several = (
+                f"and other devices are not shared by any node ({paths}):  --without devices  deploys "
+                "without them"
+            )
             notice = (
-                several if self.unlent[1:] else "is not shared by any node:  --without devices  leaves it out"
+                several
+                if self.unlent[1:]
+                else "is not shared by any node:  --without devices  deploys without the device"
             )
             entries = entries_for(dict.fromkeys(fault.text for fault in self.unlent[:_NAMED]))
-            notice += f". To share, add {entries} to SWARM_DEVICES on {self._node}, and restart its agent"
+            notice += (
+                f". To share the hardware, add {entries} to SWARM_DEVICES on {self._node}, and restart the "
+                "agent on that node"
+            )
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
 
@@ -292,7 +301,7 @@ class Project:
             except OSError as fault:
                 raise ValueError(f"{source} cannot be read: {(fault.strerror or '').lower()}") from None
         if not 0 < len(value) <= MOST_SECRET:
-            raise ValueError(f"{source} {'has too much for a secret' if value else 'is empty'}")
+            raise ValueError(f"{source} {'is too large for a secret' if value else 'is empty'}")
         return value
 
     def leave_out(self, faults: Iterable[Fault], keys: Collection[str]) -> bool:

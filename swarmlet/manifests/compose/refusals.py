@@ -125,7 +125,7 @@ def leave_out(
 def _without(value: Value, places: AbstractSet[_Place], notices: list[Fault]) -> Value | None:
     """Return a value without those at ``places``; ``None`` when it is one of them."""
     if (value.line, value.path) in places:
-        notices.append(value.fault("is left out (--without)"))
+        notices.append(value.fault("is ignored because of --without"))
         return None
     if isinstance(value.content, dict):
         parts = {name: _without(entry, places, notices) for name, entry in value.content.items()}

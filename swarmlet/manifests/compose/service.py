@@ -45,7 +45,10 @@ from swarmlet.model.spec import (
 )
 from swarmlet.model.workload import MOST_PORTS
 
-_NO_DEVICE: Final = "it has to be below /dev, or named as its owner shares it:  devices: [zigbee]"
+_NO_DEVICE: Final = (
+    "a device must be a path under /dev, or the name under which the node's owner shares it:  devices: "
+    "[zigbee]"
+)
 #: What a container would share with its device, by the key that asks for it.
 _OF_HOST: Final = {
     "cgroup": "cgroups", "ipc": "IPC namespace", "pid": "processes", "userns_mode": "users",
@@ -59,7 +62,7 @@ _SPARE: Final = {
     "SYS_MODULE": Difference.MODULES,
     "SYS_TIME": Difference.CLOCK,
 }
-_NO_SETTING: Final = "this setting of the kernel belongs to the node's owner: most programs run without it"
+_NO_SETTING: Final = "only the node's owner can change this kernel setting: most programs run without it"
 _CONDITIONS: Final = {
     "": "started",
     "service_started": "started",
@@ -200,11 +203,14 @@ class Service(Placement):
         self.proxied = items_of(keys.get("x-proxy_protocol") or keys.get("x-proxy-protocol"))
         why = ""
         if text_of(self._fields.get("network")) == "host":
-            why = "with the host's network it has all ports of its node"
+            why = "with host networking, the service uses the node's ports directly"
         elif text_of(self._fields.get("network")) == "none":
-            why = "it has no network"
+            why = "the service has no network"
         elif networks and all(map(compose_networks.is_internal, networks)):
-            why = "its networks are internal, and Docker publishes no ports on internal networks"
+            why = (
+                "the service's networks are all internal, and Docker does not publish ports on internal "
+                "networks"
+            )
         if why:
             self.free_ports.clear()
             if ports := self._fields.pop("ports", None):
@@ -314,11 +320,15 @@ class Service(Placement):
                 if (size := parts_of(parts.get("tmpfs")).get("size")) and text_of(size) != "0":
                     self._add_scratch_size(size)
             elif subpath := parts_of(parts.get("volume")).get("subpath"):
-                self._refuse(subpath, "a service gets all of a volume: give each folder a volume of its own")
+                self._refuse(
+                    subpath,
+                    "mounting a subfolder of a volume is not supported: use a separate volume for each "
+                    "folder",
+                )
             elif (kind := text_of(parts.get("type"))) in {"cluster", "image", "npipe"}:
                 self._refuse(
                     parts["type"],
-                    f"there are no mounts of type {kind}: use a volume, a folder, or files in the image",
+                    f"mounts of type {kind} are not supported: use a volume, a folder, or files in the image",
                 )
             else:
                 volumes.append(entry)
@@ -345,7 +355,7 @@ class Service(Placement):
     def _file(self, entry: Value, name: str) -> dict[str, Value]:
         """Return a file of the top of the file as one of ours."""
         if name not in self._configs:
-            self._refuse(entry, f"there is no {name!r} among the configs at the top of the file")
+            self._refuse(entry, f"the config {name!r} is not defined in the top-level configs")
             return {"content": entry._replace(content="")}
         spend_on(self._configs[name], self._budget)
         parts = parts_of(self._filled(self._configs[name]))
@@ -357,7 +367,7 @@ class Service(Placement):
             return {"content": entry._replace(content=self._variables[variable])}
         content = {key: item for key, item in parts.items() if key in {"file", "content"}}
         if not content:
-            self._refuse(entry, f"the config {name} has to have a file or a content in this file")
+            self._refuse(entry, f"the config {name} must have a file or a content key in this Compose file")
         return content or {"content": entry._replace(content="")}
 
     def _on_secrets(self, value: Value) -> None:
@@ -392,7 +402,7 @@ class Service(Placement):
         first, last = (int(port) for port in target.split("-"))
         begin, end = (int(port) for port in (published or target).split("-"))
         if not 0 <= last - first == end - begin < MOST_PORTS:
-            self._refuse(entry, f"both ranges have to be of one length, of at most {MOST_PORTS} ports")
+            self._refuse(entry, f"both port ranges must have the same length, of at most {MOST_PORTS} ports")
             return []
         self._budget.spend(values=end - begin)
         pairs = zip(range(begin, end + 1), range(first, last + 1), strict=True)
@@ -406,7 +416,9 @@ class Service(Placement):
         for name, entry in needed.items():
             condition = text_of(parts_of(entry).get("condition"))
             if condition not in _CONDITIONS:
-                self._refuse(entry, f"{condition[:40]!r} is not known: it may be {', '.join(_CONDITIONS)}")
+                self._refuse(
+                    entry, f"unknown condition {condition[:40]!r}: use one of {', '.join(_CONDITIONS)}"
+                )
             self.after[name] = entry._replace(content=_CONDITIONS.get(condition, "started"), quoted=True)
             if text_of(parts_of(entry).get("required")) == "false":
                 self.optional.add(name)
@@ -490,7 +502,7 @@ class Service(Placement):
         if form == "CMD-SHELL":
             return [test._replace(content=word, quoted=True) for word in ("/bin/sh", "-c")] + words
         if form not in {"CMD", "NONE"}:
-            self._refuse(test, "it has to begin with CMD, CMD-SHELL or NONE")
+            self._refuse(test, "the test must begin with CMD, CMD-SHELL or NONE")
         return words if form == "CMD" else []
 
     # ---- how it starts
@@ -518,7 +530,7 @@ class Service(Placement):
         for entry in [] if pairs else items_of(value):
             name, address = re.split("[:=]", f"{text_of(entry)}:", maxsplit=1)
             if not address.rstrip(":"):
-                self._refuse(entry, "it has to be a name and an address, such as nas:192.168.1.2")
+                self._refuse(entry, "the entry must be a host name and an address, such as nas:192.168.1.2")
             pairs.append((name, entry._replace(content=address.removesuffix(":"))))
         hosts: dict[str, Value] = {}
         for name, entry in pairs:
@@ -547,13 +559,15 @@ class Service(Placement):
         for entry in items_of(value):
             name = capability_name(text_of(entry))
             if name in _NETWORK:
-                self._ask(entry, "net-admin", "changes the settings of its network")
+                self._ask(entry, "net-admin", "changes its network settings")
                 self._part("container", value, net_admin="true")
             elif name in _SPARE:
                 self._lose(entry, _SPARE[name])
             elif name not in ROOT_CAPABILITIES:
                 self._refuse(
-                    entry, f"only privileged apps may have the capability {name[:40]}: most run without it"
+                    entry,
+                    f"the capability {name[:40]} is allowed only for privileged apps: most programs run "
+                    "without it",
                 )
 
     def _on_sysctls(self, value: Value) -> None:
@@ -561,7 +575,7 @@ class Service(Placement):
         for name in [name for name in settings if not name.startswith("net.")]:
             self._refuse(settings.pop(name), _NO_SETTING)
         if settings.keys() - SAFE_SYSCTLS:
-            self._ask(value, "net-admin", "changes the settings of its network")
+            self._ask(value, "net-admin", "changes its network settings")
         if settings:
             self._part("container", value, sysctls=value._replace(content=settings))
 
@@ -586,7 +600,7 @@ class Service(Placement):
         if text_of(value) == "none":
             self._fields["network"] = value
         elif text_of(value) == "host":
-            self._ask(value, "host-network", "reaches every port of its device")
+            self._ask(value, "host-network", "uses the host network and can reach every port of its node")
             self._fields["network"] = value
         elif text_of(value).startswith(("service:", "container:")):
             self.network_of = value._replace(content=text_of(value).partition(":")[2], quoted=True)
@@ -594,17 +608,32 @@ class Service(Placement):
             self._lose(value)
 
     def _on_device_cgroup_rules(self, value: Value) -> None:
-        self._refuse(value, "it asks for whole classes of devices: most programs need only their  devices")
+        self._refuse(
+            value,
+            "access to whole classes of devices is allowed only for privileged apps: most programs need "
+            "only the entries in  devices",
+        )
 
     def _on_privileged(self, value: Value) -> None:
-        self._refuse(value, "it asks for all rights on its node: most programs need only their  devices")
+        self._refuse(
+            value,
+            "the service requests full access to its node: most programs need only the entries in  devices",
+        )
 
     def _on_namespace(self, value: Value) -> None:
         if text_of(value) == "host":
             shared = _OF_HOST.get(value.path.rpartition(".")[2], "namespaces")
-            self._refuse(value, f"only privileged apps may share the host's {shared}: most run without that")
+            self._refuse(
+                value,
+                f"sharing the host's {shared} is allowed only for privileged apps: most programs run "
+                "without that",
+            )
         elif text_of(value).startswith(("service:", "container:")):
-            self._refuse(value, "services share only networks and volumes: most programs run without it")
+            self._refuse(
+                value,
+                "services can share only networks and volumes, not this namespace: most programs run "
+                "without it",
+            )
         else:
             self._lose(value)
 

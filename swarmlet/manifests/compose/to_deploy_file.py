@@ -113,7 +113,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     app = fill(top.get("name", Value(1, "name", project)), variables, missing, budget)
     variables = _with_project(app, variables, lost if "name" in top else [])
     unwanted = services_among(services, without)
-    lost += (services[name].fault("is left out (--without)") for name in unwanted)
+    lost += (services[name].fault("is not deployed because of --without") for name in unwanted)
     services = {name: service for name, service in services.items() if name not in unwanted}
     running, left_out = _running(services, variables, budget)
     _count(top["services"], running, budget)
@@ -221,7 +221,11 @@ def _workload(
         builds[to_node_name(name) or name] = recipe._replace(image=image)
     elif not text_of(fields.get("image")):
         written = text_of(parts_of(service).get("image"))
-        lack = f"its image {written[:80]} has no value" if written else "it has neither image nor build"
+        lack = (
+            f"the image {written[:80]} is empty once its variables are substituted"
+            if written
+            else "the service must have an image or a build section"
+        )
         context.faults.append(service.fault(lack))
         fields["image"] = service._replace(content="missing")  # the one fault is enough
     return service._replace(content=fields)
@@ -257,7 +261,7 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
 def _with_project(app: Value, variables: Mapping[str, str], lost: list[Fault]) -> Mapping[str, str]:
     """Return the variables with that of Compose for the name of the application."""
     if variables.get(_PROJECT, text_of(app)) != text_of(app):
-        lost.append(app.fault(f"names the app, and {_PROJECT} does not: leave one of them out"))
+        lost.append(app.fault(f"sets the app name, and {_PROJECT} is ignored: remove one of them"))
     return {_PROJECT: text_of(app), **variables}
 
 
@@ -285,7 +289,7 @@ def _running(
         if profiles and not profiles & active and "*" not in active:
             inactive.append((value, min(profiles)))
         elif _has_no_replicas(value, variables, budget):
-            notices.append(value.fault("is left out: it has 0 replicas"))
+            notices.append(value.fault("is not deployed, because it has 0 replicas"))
         else:
             running[name] = value
     return running, [*notices, *_left_out(inactive)]
@@ -302,10 +306,14 @@ def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:
     if services:
         names = sorted({profile for _, profile in services})
         verb = (
-            f"and {len(services) - 1} more are left out: they are" if services[1:] else "is left out: it is"
+            f"and {len(services) - 1} more are not deployed: they are"
+            if services[1:]
+            else "is not deployed: it is"
         )
         profiles = f"profile{'s' if names[1:] else ''} {', '.join(names)}"
-        yield services[0][0].fault(f"{verb} for the {profiles} (COMPOSE_PROFILES={','.join(names)})")
+        yield services[0][0].fault(
+            f"{verb} in the inactive {profiles} (to activate, set COMPOSE_PROFILES={','.join(names)})"
+        )
 
 
 def _servers(services: Mapping[str, Value]) -> set[str]:

@@ -15,7 +15,9 @@ def for_all(top: Value | None, faults: list[Fault]) -> Value | None:
     if top is None:
         return None
     if not isinstance(top.content, dict):
-        faults.append(top.fault('it has to be a map, such as {schedule: "0 3 * * *", folder: backups}'))
+        faults.append(
+            top.fault('the value must be a mapping, such as {schedule: "0 3 * * *", folder: backups}')
+        )
         return None
     fields = dict(top.content)
     if command := fields.pop("command", None):
@@ -59,5 +61,9 @@ def disagreements(workloads: Iterable[WorkloadFields]) -> Iterator[tuple[str, st
         for field in ("schedule", "timezone", "folder", "node"):
             own, other = getattr(workload.backup, field), getattr(policy, field)
             if own != other:
-                detail = f"backup.{field} is {own!r}, and that of {name} is {other!r}"
-                yield workload.name, field, f"{detail}: an app has one backup"
+                detail = f"backup.{field} is {own!r} here, but for {name} it is {other!r}"
+                yield (
+                    workload.name,
+                    field,
+                    f"{detail}: all workloads of an app must have the same backup settings",
+                )

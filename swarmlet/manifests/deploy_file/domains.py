@@ -12,7 +12,9 @@ from swarmlet.manifests.values import items_of, parts_of, text_of
 
 #: The words of a file for true and false.
 TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
-_SHAPE: Final = "it has to be a name such as shop.example.com, or a map such as {name: shop.local, port: 80}"
+_SHAPE: Final = (
+    "the value must be a name such as shop.example.com, or a mapping such as {name: shop.local, port: 80}"
+)
 
 
 def with_domains(fields: Mapping[str, Value], faults: list[Fault]) -> dict[str, Value]:
@@ -22,7 +24,7 @@ def with_domains(fields: Mapping[str, Value], faults: list[Fault]) -> dict[str, 
     if not given:
         return others
     if given[1:]:
-        faults.append(given[1].fault("domain and domains are the same: leave one of them out"))
+        faults.append(given[1].fault("domain and domains mean the same: remove one of them"))
     return {**others, "domains": given[0]._replace(content=written_out(given[0], faults))}
 
 
@@ -52,7 +54,9 @@ def _fields(entry: Value) -> dict[str, Value]:
     in_name = {"port": str(domain.port or ""), "path": "" if domain.path == "/" else domain.path}
     for key, text in in_name.items():
         if text and key in fields:
-            raise ValueError(f"its name has a {key}, and  {key}  names one too: leave one of them out")
+            raise ValueError(
+                f"the domain name already includes a {key}, and  {key}  sets another: remove one of them"
+            )
         if text:
             fields[key] = name._replace(content=text)
     fields["name"] = name._replace(content=domain.name)

@@ -83,7 +83,7 @@ def requirements_of(
     if block is None:
         return Requirements(tuple(packages or ()), python_version, warning=warning)
     if python_version and not allows(block.requires_python, python_version):
-        raise ValueError(f"it requires Python {block.requires_python}, not {python_version}")
+        raise ValueError(f"the script requires Python {block.requires_python}, not {python_version}")
     chosen = block.dependencies if packages is None else tuple(packages)
     fields = {"requires-python": block.requires_python, "dependencies": packages is None and chosen}
     of_block = " and ".join(filter(fields.get, fields))
@@ -94,4 +94,4 @@ def requirements_of(
 def version_fault(python_version: object) -> str:
     """Return why a value is no ``python_version``; empty if it is one."""
     is_version = isinstance(python_version, str) and re.fullmatch(r"3\.[1-9][0-9]?", python_version)
-    return "" if is_version else "it has to be a minor version such as 3.12"
+    return "" if is_version else "the value must be a minor version such as 3.12"

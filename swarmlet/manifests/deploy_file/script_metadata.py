@@ -55,13 +55,13 @@ def metadata(text: str) -> ScriptMetadata | None:
     try:
         fields = tomllib.loads(block)
     except (tomllib.TOMLDecodeError, RecursionError) as fault:
-        raise ValueError(f"its  # /// script  block is no TOML: {fault}") from None
+        raise ValueError(f"the  # /// script  block is not valid TOML: {fault}") from None
     dependencies, versions = fields.get("dependencies", []), fields.get("requires-python", "")
     if not isinstance(dependencies, list) or not all(isinstance(one, str) and one for one in dependencies):
-        raise ValueError('its dependencies have to be a list such as ["numpy==2.3.0"]')
+        raise ValueError('the script\'s dependencies must be a list such as ["numpy==2.3.0"]')
     clauses = _clauses(versions) if isinstance(versions, str) else [""]
     if len(clauses) > _MOST_CLAUSES or not all(map(_CLAUSE.fullmatch, clauses)):
-        raise ValueError('its requires-python has to be a range such as ">=3.12"')
+        raise ValueError('the script\'s requires-python must be a range such as ">=3.12"')
     tool = fields.get("tool")
     for_uv = tool.get("uv") if isinstance(tool, dict) else None
     return ScriptMetadata(tuple(dependencies), versions, tuple(for_uv) if isinstance(for_uv, dict) else ())
@@ -79,17 +79,21 @@ def oversight(text: str) -> str:
             return ""
         line = lines.index(_START) + 2 + block.count("\n", 0, found.start())
         return (
-            f"line {line}: {found[1][:40]} is ignored: the block names its packages as  dependencies = [...]"
+            f"line {line}: {found[1][:40]} is ignored: list the packages in the script block as  "
+            "dependencies = [...]"
         )
     if lines[start] != _START:
-        return f"line {start + 1}: the block is ignored: this line has to be exactly '{_START}'"
+        return f"line {start + 1}: the script block is ignored: this line must be exactly '{_START}'"
     end = next((at for at in range(start + 1, len(lines)) if not _is_comment(lines[at])), len(lines))
     near = next(
         (at for at in range(start + 1, end + 1) if lines[at:] and _LIKE_END.fullmatch(lines[at])), None
     )
     if near is not None:
-        return f"line {near + 1}: the block is ignored: this line has to be exactly '# ///'"
-    return f"line {end + 1}: the block is ignored: each line needs '# ' or is '#', up to a last line '# ///'"
+        return f"line {near + 1}: the script block is ignored: this line must be exactly '# ///'"
+    return (
+        f"line {end + 1}: the script block is ignored: each line must start with '# ' or be '#', and the "
+        "last line must be '# ///'"
+    )
 
 
 def _lines(text: str) -> list[str]:

@@ -44,9 +44,11 @@ def prepared(root: Value, folder: Folder) -> tuple[Value, dict[str, Needed], lis
             if found := _needed(fields, packages, version, folder, faults):
                 needed[name] = found
         else:
-            for value, what in ((packages, "packages are"), (version, "it is")):
+            for value, what in ((packages, "packages are"), (version, "this field is")):
                 if value is not None:
-                    faults.append(value.fault(f"{what} for Python programs: write  kind: python  beside it"))
+                    faults.append(
+                        value.fault(f"{what} only for Python programs: add  kind: python  to the workload")
+                    )
         without_requirements[name] = workload._replace(content=fields)
     return (
         root._replace(content={**top, "workloads": workloads._replace(content=without_requirements)}),
@@ -96,7 +98,7 @@ def _required(requirements: Value, has: Callable[[str], bool], faults: list[Faul
     for requirement in requirements.content if isinstance(requirements.content, list) else [requirements]:
         if not isinstance(requirement.content, str) or not requirement.content.strip():
             faults.append(
-                requirement.fault("it has to be a package such as smbus2==0.5.0, or a requirements.txt")
+                requirement.fault("the value must be a package such as smbus2==0.5.0, or a requirements.txt")
             )
         elif is_requirements_file(requirement.content) and not has(requirement.content):
             faults.append(requirement.fault(f"there is no file {requirement.content}"))
@@ -113,11 +115,13 @@ def _run(fields: dict[str, Value], has: Callable[[str], bool]) -> Iterator[Fault
     program = "." if is_folder else source.content.rstrip("/").rpartition("/")[2]
     if command is None:
         if is_folder and not has(f"{source.content}/{MAIN}"):
-            yield source.fault(f"it has no {MAIN} to run; add one, or say what runs:  command: [SCRIPT.py]")
+            yield source.fault(
+                f"the folder has no {MAIN} to run; add one, or specify the script:  command: [SCRIPT.py]"
+            )
         fields["command"] = source._replace(content=[source._replace(content=program)])
     elif _first(command).startswith("--"):
         yield command.fault(
-            f"the command has to begin with the script: [{program}, {_first(command)[:40]}, ...]"
+            f"the command must begin with the script: [{program}, {_first(command)[:40]}, ...]"
         )
 
 

@@ -98,7 +98,7 @@ def _volume(volume: Value, local_files: FileSource, faults: list[Fault]) -> Valu
         faults.append(initial.fault(str(wrong)))
         request = None
     if request is not None and not request.unpack and "file" not in fields:
-        faults.append(initial.fault("it has to be a folder, whose content is copied into a new volume"))
+        faults.append(initial.fault("the value must be a folder, whose content is copied into a new volume"))
     rest = {name: entry for name, entry in fields.items() if name != "initial"}
     return volume._replace(content=rest if request is None else rest | {"initial": _told(initial, request)})
 
@@ -110,7 +110,7 @@ def _source(source: Value, local_files: FileSource, faults: list[Fault], *, root
             source.fault("an image already contains its program: use  files  to add files to the container")
         )
     elif not isinstance(source.content, str) or not source.content:
-        faults.append(source.fault("it has to be a file or a folder, such as ./app"))
+        faults.append(source.fault("the value must be a file or a folder, such as ./app"))
     else:
         try:
             request = local_files.path(source.content, "")
@@ -134,7 +134,7 @@ def _listed(files: Value | None, faults: list[Fault]) -> list[tuple[Value, str]]
         if isinstance(entry.content, str):
             entries.append(_short(entry))
         else:
-            faults.append(entry.fault(f"it has to be a path: {_SHAPES}"))
+            faults.append(entry.fault(f"the value must be a path: {_SHAPES}"))
     return entries
 
 
@@ -157,7 +157,7 @@ def _file(entry: Value, target: str, local_files: FileSource, faults: list[Fault
     parts: Mapping[str, Value] = entry.content if isinstance(entry.content, dict) else {}
     file, content = (parts[name].content if name in parts else None for name in ("file", "content"))
     if parts.keys() - _PARTS - _MOUNTED or isinstance(file, str) == isinstance(content, str):
-        faults.append(entry.fault(f"it has to be a file or a string: {_SHAPES}"))
+        faults.append(entry.fault(f"the value must be a file or a string: {_SHAPES}"))
         return None
     request = (
         local_files.path(file, target) if isinstance(file, str) else local_files.text(str(content), target)

@@ -52,9 +52,12 @@ _OPTION: Final = re.compile(r" \((?:--[a-z-]+|after --|IMAGE)\)")
 
 #: Fields that are planned: what cannot be done yet, and what can be done instead.
 LATER: Final[Mapping[str, str]] = {
-    "disk": "room on disks is not handed out yet: leave it out",
-    "stop_after": "it cannot be said yet: on_partition: stop ends it when its node is cut off",
-    "replace_after": "it cannot be said yet: the cluster replaces what is lost by itself",
+    "disk": "reserving disk space is not supported yet: remove this field",
+    "stop_after": (
+        "this field is not supported yet; on_partition: stop stops the workload when its node loses contact "
+        "with the cluster"
+    ),
+    "replace_after": "this field is not supported yet; the cluster replaces lost replicas automatically",
 }
 #: Fields that only a file has: what they name is brought before the cluster is asked for anything.
 BROUGHT: Final = ("source", "requirements", "python_version")
@@ -98,7 +101,7 @@ class FileRequests(NamedTuple):
 def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
     """Return the workloads of a file, and its faults."""
     if not isinstance(root.content, dict):
-        return FileRequests("", ()), [root.fault("the file has to begin with  workloads:  or  app:")]
+        return FileRequests("", ()), [root.fault("the file must begin with  workloads:  or  app:")]
     faults = [entry.fault(_no_top_field(name)) for name, entry in root.content.items() if _is_unknown(name)]
     app = _text(root.content["app"], faults) if "app" in root.content else ""
     workloads = root.content.get("workloads")
@@ -106,7 +109,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         place = root if workloads is None else workloads
         if not faults or workloads is not None:
             is_map = workloads is None or isinstance(workloads.content, dict)
-            problem = "no workload is defined" if is_map else "this has to be a map of names"
+            problem = "no workload is defined" if is_map else "the value must be a mapping of names"
             # Compose's own key, if the file is one of Compose: then the names are often not indented.
             key = "services" if place.path == "services" else "workloads"
             faults.append(
@@ -117,7 +120,9 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         return FileRequests(app, ()), [*faults, workloads.fault(problem)]
     together = root.content.get("together")
     if together is not None and _READERS[bool][0](_text(together, faults)) is not True:
-        faults.extend([] if _lowered(together) == "false" else [together.fault("it may be true or false")])
+        faults.extend(
+            [] if _lowered(together) == "false" else [together.fault("the value must be true or false")]
+        )
         together = None
     backup = backups.for_all(root.content.get("backup"), faults)
     entries = {
@@ -148,7 +153,8 @@ def _published_twice(requests: Iterable[SubmitRequest], workloads: Mapping[str, 
             name, first = holders.setdefault((port.publish, port.is_udp), (request.name, place))
             if name != request.name:
                 detail = (
-                    f"port {port.publish} leads to {name} already, by line {first.line}: publish another one"
+                    f"port {port.publish} is already published for {name} in line {first.line}: choose "
+                    "another port"
                 )
                 yield place.fault(detail)
 
@@ -166,14 +172,17 @@ def _is_unknown(name: str) -> bool:
 
 def _no_top_field(name: str) -> str:
     if name in {"apiVersion", "kind", "metadata", "spec"}:
-        return "this is a manifest of Kubernetes: a file for  stratoswarm deploy  has app and workloads"
+        return (
+            "this is a Kubernetes manifest; a deploy file for  stratoswarm deploy  has the keys app and "
+            "workloads"
+        )
     return _unknown(name, ("app", "together", "workloads", "backup"))
 
 
 def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitRequest | None:
     """Return the request for one workload, or ``None`` after adding its faults to ``faults``."""
     if not isinstance(value.content, dict):
-        faults.append(value.fault("it has to be a map, such as {image: ...}"))
+        faults.append(value.fault("the value must be a mapping, such as {image: ...}"))
         return None
     found: list[Fault] = []
     value = value._replace(content=with_domains(value.content, found))
@@ -185,7 +194,7 @@ def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitR
     faulty_paths = {fault.path for fault in found}
     found += (fault for fault in _beyond_limits(decoded, value) if fault.path not in faulty_paths)
     if not found and not {"image", "command"} & fields.keys():
-        found.append(value.fault("it has neither image, command nor source"))
+        found.append(value.fault("the workload must have an image, a command or a source"))
     valid = decoded if not found else _without_faulty(decoded, value, found)
     request = with_domain_ports(decoding.convert({"kind": "process", **valid, "name": name}, SubmitRequest))
     # A workload with faulty fields gets only those contradictions that concern its other fields.
@@ -242,7 +251,7 @@ def _beyond_limits(decoded: dict[str, Any], value: Value) -> Iterator[Fault]:
     """Yield the faults of a workload's fields ``decoded``, each at its place below ``value``."""
     for fault in body.faults(SubmitRequest, decoded):
         missing = f"{_written(str(fault.path[-1]))} is missing: " if fault.is_missing else ""
-        yield _at(value, fault.path).fault(f"{missing}it may be {fault.takes}")
+        yield _at(value, fault.path).fault(f"{missing}the value must be {fault.takes}")
 
 
 def _at(value: Value, path: Iterable[str | int]) -> Value:
@@ -276,17 +285,19 @@ def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> di
         del known["implied"]
     decoded: dict[str, Any] = {}
     if not isinstance(value.content, dict):
-        faults.append(value.fault(f"it has to be a map of {', '.join(map(_written, known))}"))
+        faults.append(
+            value.fault(f"the value must be a mapping with the fields {', '.join(map(_written, known))}")
+        )
         return decoded
     for name, entry in value.content.items():
         field = next((name + end for end in ("", "_s", "_mb") if name + end in known), None)
         if field is None and len(faults) >= MOST_FAULTS:
-            faults.append(entry.fault("there is no such field"))
+            faults.append(entry.fault("unknown field"))
         elif field is None:
             later = LATER.get(_written(name))
             faults.append(entry.fault(later or _unknown(name, (*map(_written, known), *also_known))))
         elif field in decoded:
-            faults.append(entry.fault(f"{_written(field)} and {field} are the same: leave one of them out"))
+            faults.append(entry.fault(f"{_written(field)} and {field} mean the same: remove one of them"))
         else:
             read = _as_written(field) if field != name else None
             decoded[field] = _field(known[field], entry, faults, read)
@@ -301,19 +312,22 @@ def count_workloads(workloads: Iterable[Value], budget: Budget, lists: Iterable[
     """
     for workload in workloads:
         if spend_on(workload, budget) > MOST_OF_WORKLOAD:
-            text = f"it has more than {MOST_OF_WORKLOAD} values: put large data into a file"
+            text = f"the workload has more than {MOST_OF_WORKLOAD} values: put large data into a file"
             raise TooLargeError(text, workload.line, workload.path)
         for value in filter(None, map(parts_of(workload).get, lists)):
             entries = len(value.content) if isinstance(value.content, list | dict) else 1
             budget.spend(values=VALUES_OF_ENTRY * min(entries, MOST_ENTRIES))
             if entries > MOST_ENTRIES:
-                text = f"it has more than {MOST_ENTRIES} entries: name folders, or split the workload"
+                text = (
+                    f"the workload has more than {MOST_ENTRIES} file entries: list folders instead of single "
+                    "files, or split the workload"
+                )
                 raise TooLargeError(text, value.line, value.path)
 
 
 def too_many(count: int) -> str:
     """Return why one file cannot have that many workloads; empty if it can."""
-    problem = f"it has {count}, and one file may have {MOST_WORKLOADS}: split it into several apps"
+    problem = f"the file has {count} workloads, but the limit is {MOST_WORKLOADS}: split it into several apps"
     return problem if count > MOST_WORKLOADS else ""
 
 
@@ -326,8 +340,8 @@ def _unknown(name: str, known: tuple[str, ...]) -> str:
     near = _MEANT.get(name, "")
     if not near or (near.isidentifier() and near not in known):
         near = next(iter(difflib.get_close_matches(name[:60], known, n=1, cutoff=0.6)), "")
-    meant = f"did you mean {near}?" if near else f"there are {', '.join(known)}"
-    return f"there is no such field; {meant}"
+    meant = f"did you mean {near}?" if near else f"the valid fields are {', '.join(known)}"
+    return f"unknown field; {meant}"
 
 
 def _field(
@@ -370,9 +384,9 @@ def _text(value: Value, faults: list[Fault]) -> str:
     if isinstance(value.content, str):
         return value.content
     if value.content is None:
-        faults.append(value.fault('it has no value; an empty string is written ""'))
+        faults.append(value.fault('the value is missing; for an empty string, write ""'))
     else:
-        faults.append(value.fault("it has to be one value, and is a " + _shape(value)))
+        faults.append(value.fault("expected a single value, but found a " + _shape(value)))
     return ""
 
 
@@ -386,7 +400,7 @@ def _list(item: Any, value: Value, faults: list[Fault]) -> list[Any]:
         is_command = value.path.endswith(("command", "entrypoint"))
         return _words(value.content, value, faults) if is_command else [value.content]
     if not isinstance(value.content, list):
-        faults.append(value.fault("it has to be a list, such as [a, b]"))
+        faults.append(value.fault("the value must be a list, such as [a, b]"))
         return []
     return [_field(item, entry, faults) for entry in value.content]
 
@@ -398,7 +412,9 @@ def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
         detail = f"{option} begins with {dash}: type - or --, or put it in quotation marks"
         faults.append(value.fault(detail))
     if escape := pasted_text.web_escape(command):
-        faults.append(value.fault(f"{escape} is an escape of a web page: type what it stands for"))
+        faults.append(
+            value.fault(f"{escape} is an HTML escape: replace it with the character that it stands for")
+        )
     try:
         return shell_words.split(command)
     except ValueError as wrong:
@@ -408,7 +424,7 @@ def _words(command: str, value: Value, faults: list[Fault]) -> list[str]:
 
 def _map(item: Any, value: Value, faults: list[Fault]) -> dict[str, Any]:
     if not isinstance(value.content, dict):
-        faults.append(value.fault("it has to be a map, such as {NAME: value}"))
+        faults.append(value.fault("the value must be a mapping, such as {NAME: value}"))
         return {}
     return {name: _field(item, entry, faults) for name, entry in value.content.items()}
 
@@ -420,8 +436,8 @@ def _choice(kind: type[enum.Enum], value: Value, text: str, faults: list[Fault])
     if name in known:
         return name
     near = difflib.get_close_matches(name[:60], known, n=1)
-    meant = f"did you mean {near[0]}?" if near else f"it may be {', '.join(known)}"
-    faults.append(value.fault(f"{text[:40]!r} is not known; {meant}"))
+    meant = f"did you mean {near[0]}?" if near else f"the valid values are {', '.join(known)}"
+    faults.append(value.fault(f"unknown value {text[:40]!r}; {meant}"))
     return ""
 
 
@@ -454,7 +470,7 @@ def _no_unit(value: Value, text: str) -> str:
     if name in {"memory", "disk", "size"}:
         return f"{text[:40]!r} is not a size: write {text if text.isdigit() else 256}m or 1g"
     number = text if text.isdigit() else "30"
-    return f"{text[:40]!r} is not a length of time: write {number}s, or 5m or 1h"
+    return f"{text[:40]!r} is not a duration: write {number}s, 5m or 1h"
 
 
 def _whole(text: str) -> int | None:

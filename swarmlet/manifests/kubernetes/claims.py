@@ -16,7 +16,7 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.model.paths import is_in
 
 #: Words of each refusal that concerns other users of a claim.
-APART: Final = "a volume of its own here"
+APART: Final = "stored as a separate volume"
 
 
 def sub_path_of(entry: Part) -> str:
@@ -65,8 +65,8 @@ class Claims:
         if owner is None:
             return ""
         return (
-            f"{claim} of {owner} is {APART}, which no other pod can mount: let both name one"
-            " persistentVolumeClaim in their  volumes, or make the other a container of that pod"
+            f"{claim} of {owner} is {APART}, which no other pod can mount: use the same "
+            "persistentVolumeClaim in the  volumes  of both pods, or move both containers into one pod"
         )
 
     def why_apart(self, pod: Key, claim: str, sub_path: str) -> str:
@@ -74,13 +74,13 @@ class Claims:
         for path, user in self.users[claim].items():
             if user != pod and path != sub_path and (not sub_path or is_in(path, sub_path)):
                 return (
-                    f"each subPath is {APART}, and {user} has the folder {path[:80]} of the claim: mount the"
-                    " same folder in both"
+                    f"each subPath is {APART}, and {user} mounts the folder {path[:80]} of this claim: mount "
+                    "the same folder in both pods"
                 )
         if earlier := self._earlier(claim, sub_path):
             return (
-                f"each subPath is {APART}, and what earlier pods wrote to the claim is in {min(earlier)}:"
-                " mount the same folder as they did, or give the claim another name to start empty"
+                f"each subPath is {APART}, and the data that earlier pods wrote to the claim is in "
+                f"{min(earlier)}: mount the same folder as they did, or rename the claim to start empty"
             )
         return ""
 

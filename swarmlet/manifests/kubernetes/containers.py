@@ -53,12 +53,14 @@ def _set_resources(draft: Draft) -> None:
             draft.put("resources.gpus", limit.whole(), limit)
         elif "/" in name:
             limit.refuse(
-                "nodes provide only whole GPUs, and the  devices  of a deploy file: leave it out", name
+                "this resource is not supported; only whole GPUs are, and the  devices  of a deploy file: "
+                "remove it",
+                name,
             )
         else:
-            limit.warn("is left out: only cpu, memory and GPUs can be limited")
+            limit.warn("is ignored: only cpu, memory and GPUs can be limited")
     if resources.at("requests").quiet().entries().keys() - resources.at("limits").entries().keys():
-        resources.at("requests").warn("is left out: Swarmlet uses only resource limits, not requests")
+        resources.at("requests").warn("is ignored: Swarmlet uses only resource limits, not requests")
 
 
 def _set_security(draft: Draft) -> None:
@@ -70,11 +72,11 @@ def _set_security(draft: Draft) -> None:
     if not_root.flag() and not user.is_given:
         draft.put("container.never_root", value=True, origin=not_root)
     elif not_root.flag() and not user.whole():
-        user.refuse("it is root, and runAsNonRoot forbids that: change one of them")
+        user.refuse("the user is root, but runAsNonRoot forbids that: change one of them")
     if user.is_given:
         draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
     elif group.is_given:
-        group.warn("is left out without runAsUser: the image decides the user and its group")
+        group.warn("is ignored without runAsUser: the image decides the user and its group")
     if own.at("readOnlyRootFilesystem").flag():
         draft.put("container.read_only", value=True, origin=own)
     for capability in own.at("capabilities", "add").items():
@@ -88,9 +90,11 @@ def _add_capability(draft: Draft, capability: Part) -> None:
     elif name == "IPC_LOCK":
         draft.enter("container.ulimits", "memlock", -1, capability)
     elif name in _SELDOM_USED:
-        capability.warn(f"is left out: no container gets {name}")
+        capability.warn(f"is ignored: the capability {name} is not available to containers")
     elif name not in ROOT_CAPABILITIES:
-        capability.refuse(f"no container gets {name[:40]}: leave it out", "capabilities")
+        capability.refuse(
+            f"the capability {name[:40]} is not available to containers: remove it", "capabilities"
+        )
 
 
 def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
@@ -111,9 +115,11 @@ def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
         return
     drop = fields[0].at("drop")
     if why := draft.why_as_before(
-        drop, "root does without them", lambda spec: not (spec.container and spec.container.cap_drop)
+        drop,
+        "root no longer has these capabilities",
+        lambda spec: not (spec.container and spec.container.cap_drop),
     ):
-        drop.warn(f"is left out: root keeps its capabilities {why}")
+        drop.warn(f"is ignored: root keeps its capabilities {why}")
     else:
         draft.put("container.cap_drop", sorted(common), drop)
 

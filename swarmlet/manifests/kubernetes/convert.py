@@ -141,9 +141,9 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
     if row.effect is Effect.REFUSED:
         top.at("kind").refuse(row.text, key.kind, is_typo=row.is_typo)
     elif key.kind == "Ingress" and key.kind in namespace.options.without:
-        top.at("kind").warn("is left out (--without)")
+        top.at("kind").warn("is ignored because of --without")
     elif row.effect is Effect.WARNED:
-        top.at("kind").warn(f"is left out: {row.text}")
+        top.at("kind").warn(f"is ignored: {row.text}")
     else:
         _check_names(key, top)
         result = _convert_kind(key, top, namespace)
@@ -153,7 +153,7 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
     }
     warnings = [
         *top.remarks.warnings,
-        *(Remark(remark.path, "is left out (--without)") for remark in left_out),
+        *(Remark(remark.path, "is ignored because of --without") for remark in left_out),
     ]
     result = result._replace(
         refusals=_first(remark for remark in top.remarks.refusals if remark not in left_out),
@@ -166,7 +166,7 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
 def _first(remarks: Iterable[Remark]) -> tuple[Remark, ...]:
     """Return the first of some remarks, each once, and one that tells of the rest."""
     distinct = tuple(dict.fromkeys(remarks))
-    rest = (Remark("", "there is more of this kind"),) if distinct[MOST_FAULTS:] else ()
+    rest = (Remark("", "more messages like these are not shown"),) if distinct[MOST_FAULTS:] else ()
     return distinct[:MOST_FAULTS] + rest
 
 
@@ -176,12 +176,14 @@ def _check_names(key: Key, top: Part) -> None:
         metadata.at("generateName").refuse("the cluster does not generate names: write  name")
     elif metadata.at("name").required() and not _NAME.match(key.name):
         metadata.at("name").refuse(
-            f"{key.name[:40]!r} is not a valid name: it may have a-z, digits and inner . -"
+            f"{key.name[:40]!r} is not a valid name: use lowercase letters and digits, with . or - between "
+            "them"
         )
     if key.namespace and not is_node_name(key.namespace):
         place = metadata.at("name" if key.kind == "Namespace" else "namespace")
         place.refuse(
-            f"{key.namespace[:40]!r} is not a valid namespace: it may have a-z, digits and inner hyphens"
+            f"{key.namespace[:40]!r} is not a valid namespace: use lowercase letters and digits, with "
+            "hyphens between them"
         )
     metadata.check_known(tables.METADATA)
     metadata.at("annotations", tables.TOGETHER).flag()
@@ -213,7 +215,7 @@ def _convert_pod(pod: Pod, namespace: Namespace) -> Converted:
     for other in namespace.pods:
         for name in set(own).intersection(other.workload_names) if other.key != pod.key else ():
             pod.top.at("metadata", "name").refuse(
-                f"{other.key} is the workload {name} too: rename one of them"
+                f"{other.key} would get the same workload name, {name}: rename one of them"
             )
     return Converted(
         workloads=tuple(request for request in requests if request is not None),
@@ -229,11 +231,14 @@ def _secrets(key: Key, top: Part) -> dict[str, bytes]:
     for name, value in data_of(top).items():
         entry, stored = top.at("stringData", name) or top.at("data", name), secret_name(*key[1:], name)
         if stored in secrets:
-            entry.refuse("another key differs from it in capital letters alone: rename one")
+            entry.refuse("another key differs from this key only in upper and lower case: rename one of them")
         elif HIDDEN.encode() in value:
-            entry.refuse(f"{HIDDEN} stands for a value that was not shown: write the value")
+            entry.refuse(f"{HIDDEN} is a placeholder for a hidden value: replace it with the real value")
         elif len(value) > MOST_SECRET and top.at("type").text() != HELM_RELEASE:
-            entry.refuse(f"it has {len(value)} bytes, and a secret may have {MOST_SECRET}: split it")
+            entry.refuse(
+                f"the value has {len(value)} bytes, but the limit for a secret is {MOST_SECRET}: split the "
+                "value"
+            )
         elif value:
             secrets[stored] = value
     return secrets
@@ -245,4 +250,4 @@ def _check_claim(spec: Part) -> None:
         spec.at("volumeMode").refuse("block volumes are not supported: write Filesystem")
     for name in ("dataSource", "dataSourceRef", "selector", "volumeName"):
         if spec.at(name):
-            spec.at(name).warn(f"is left out: {tables.KINDS['PersistentVolume'].row.text}")
+            spec.at(name).warn(f"is ignored: {tables.KINDS['PersistentVolume'].row.text}")

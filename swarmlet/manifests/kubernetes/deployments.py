@@ -51,7 +51,10 @@ class Manifests:
             SwarmletError: ``SWL-400`` when the namespace is no name, or the files have nothing to deploy.
         """
         if options.namespace is not None and not is_node_name(options.namespace):
-            raise usage_error("--namespace may have a-z, digits and inner hyphens", "--namespace shop")
+            raise usage_error(
+                "--namespace can contain only lowercase letters and digits, with hyphens between them",
+                "--namespace shop",
+            )
         self._objects = objects = Objects(files, options.namespace)
         self._options = options
         self._running: Sequence[WorkloadView] = []
@@ -78,8 +81,8 @@ class Manifests:
         self.requests = [replace(request, prune=options.prune) for request in self._requests()]
         if not (self.faults or self.requests or self.secrets):
             raise usage_error(
-                "these manifests have nothing that runs, and Services, ConfigMaps and claims are parts of"
-                " their workloads here",
+                "these manifests contain no workload, and Services, ConfigMaps and PersistentVolumeClaims "
+                "cannot be deployed alone",
                 "deploy them together with the manifests of their workloads:  stratoswarm deploy FOLDER",
             )
 
@@ -121,7 +124,10 @@ class Manifests:
         """Yield a warning for each immutable object of the cluster that the files have too."""
         for key in sorted(self._results.keys() & self._stored.keys()):
             if self._stored[key].get("immutable"):
-                yield key, Remark("immutable", "holds for kubectl alone: the files replace the values")
+                yield (
+                    key,
+                    Remark("immutable", "applies only to kubectl: deploying these files replaces the values"),
+                )
 
     def _spread(self, facts: Facts) -> Iterator[tuple[Key, Remark]]:
         """Yield a warning for each new namespace whose pods are spread without the user's choice."""
@@ -143,13 +149,16 @@ class Manifests:
             for port in (port for item in result.workloads for port in item.ports if not result.is_idle):
                 if port.publish and (holder := holders.setdefault((port.publish, port.is_udp), key)) != key:
                     text = (
-                        f"its Service publishes port {port.publish}, as that of {holder} does: choose another"
+                        f"the Service of this workload publishes port {port.publish}, which the Service of "
+                        f"{holder} also publishes: choose another port"
                     )
                     remarks.append(Remark("", text))
             counts[key.namespace] += len(result.workloads)
             if counts[key.namespace] - len(result.workloads) <= MOST_WORKLOADS < counts[key.namespace]:
                 remarks.append(
-                    Remark("", f"one deployment has {MOST_WORKLOADS} workloads: deploy fewer files")
+                    Remark(
+                        "", f"one deployment can have at most {MOST_WORKLOADS} workloads: deploy fewer files"
+                    )
                 )
             yield from (self._objects.fault(key, remark) for remark in remarks)
 
@@ -209,7 +218,9 @@ def _deployed(facts: Facts) -> Deployed:
 def _missing(wait: Wait) -> Remark:
     """Return the refusal for an object that a workload would wait for, and that no file has."""
     way = f", or run  stratoswarm secret set {wait.secret}  first" if wait.secret else ""
-    return Remark(wait.path, f"{wait.missing} is not in these files: deploy it with them{way}")
+    return Remark(
+        wait.path, f"{wait.missing} is not defined in these files: deploy it together with them{way}"
+    )
 
 
 def _grouped(notices: Iterable[Fault]) -> list[Fault]:

@@ -17,12 +17,12 @@ def warn_of_differences(pod: Pod) -> None:
         _of_group(pod, container)
         for port in container.at("ports").items():
             if port.at("hostPort") and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
-                port.at("hostIP").warn("is left out: the port opens at all addresses of the node")
+                port.at("hostIP").warn("is ignored: the port opens on all addresses of the node")
     for owner in (pod.spec, *pod.containers, *pod.steps) if pod.is_process else ():
         for field in filter(
             None, map(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases"))
         ):
-            field.warn("is left out: it is for containers, and this pod runs as a process")
+            field.warn("is ignored: this field applies only to containers, and this pod runs as a process")
 
 
 def _of_order(pod: Pod) -> None:
@@ -30,48 +30,56 @@ def _of_order(pod: Pod) -> None:
     rolling = (spec.at("strategy") or spec.at("updateStrategy")).at("rollingUpdate")
     if rolling.at("partition").quiet().whole():
         rolling.at("partition").warn(
-            "is left out: a change replaces all pods, from 0 upwards; try it in a second StatefulSet",
+            "is ignored: an update replaces all pods, from 0 upwards; to test a change first, use a second "
+            "StatefulSet",
             Topic.NO_PARTITION,
         )
     if rolling.at("maxSurge").text() in {"0", "0%"} and pod.key.kind == "Deployment":
         rolling.at("maxSurge").warn(
-            "is left out: a new pod may start before the old one ends; Recreate prevents that"
+            "is ignored: a new pod may start before the old pod stops; to prevent that, use the Recreate "
+            "strategy"
         )
     elif rolling.at("maxSurge").text("0") not in {"0", "0%", "1", "25%"}:
-        rolling.at("maxSurge").warn("is left out: maxUnavailable alone sets the pace of an update")
+        rolling.at("maxSurge").warn("is ignored: maxUnavailable alone sets the pace of an update")
     policy = spec.at("podManagementPolicy")
     if pod.key.kind == "StatefulSet" and pod.replicas > 1 and policy.text() != "Parallel":
-        policy.warn("all pods start at once, not in order: let an init container wait for the pod before")
+        policy.warn(
+            "all pods start at once, not in order: to keep the order, let an init container wait for the "
+            "previous pod"
+        )
 
 
 def _of_deadlines(pod: Pod) -> None:
     own, of_job = (spec.at("activeDeadlineSeconds") for spec in (pod.spec, pod.controller))
     if own and pod.mode in {"service", "daemon"}:
-        own.warn("is left out: a pod that is always restarted has no deadline; make it a Job")
+        own.warn("is ignored: a pod that is always restarted has no deadline; use a Job for a time limit")
     elif of_job and pod.key.kind != "Pod":
         job = pod.controller
         retries = (job.at("backoffLimitPerIndex") or job.at("backoffLimit")).whole(6)
         if retries or pod.replicas > job.at("parallelism").whole(1):
             of_job.warn(
-                "applies to each try of each task, so the Job may take longer; it limits the whole Job only"
-                " with  backoffLimit: 0  and all tasks in parallel"
+                "applies to each attempt of each task, so the Job may take longer; it limits the whole Job "
+                "only with  backoffLimit: 0  and all tasks in parallel"
             )
         if own:
-            own.warn("is left out: the Job's own activeDeadlineSeconds overrides the pod's")
+            own.warn("is ignored: the Job's own activeDeadlineSeconds overrides the pod's")
 
 
 def _of_node(spec: Part) -> None:
     if spec.at("runtimeClassName").text() not in {"", tables.PROCESS}:
         spec.at("runtimeClassName").warn(
-            "is left out: containers get the default runtime of the node's engine"
+            "is ignored: containers use the default runtime of the node's container engine"
         )
     if spec.at("hostUsers").text() == "false":
-        spec.at("hostUsers").warn("is left out: users are mapped only where the node's engine does that")
+        spec.at("hostUsers").warn(
+            "is ignored: user namespaces are used only if the node's container engine is configured for them"
+        )
     if preferred := spec.at("affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution"):
-        preferred.warn("is left out: any node that fits may be chosen; nodeSelector limits them")
+        preferred.warn("is ignored: any suitable node may be chosen; to restrict the nodes, use nodeSelector")
     if any(item.at("tolerationSeconds") for item in spec.at("tolerations").quiet().items()):
         spec.at("tolerations").warn(
-            "tolerationSeconds is left out: pods leave an offline node when its lease expires"
+            "tolerationSeconds is ignored: pods move off an offline node as soon as the cluster marks the "
+            "node as down"
         )
 
 
@@ -86,9 +94,7 @@ def _of_probes(container: Part) -> None:
     startup = container.at("startupProbe")
     others = [probe for probe in map(container.at, ("livenessProbe", "readinessProbe")) if probe]
     if startup and others and _action(startup) not in map(_action, others):
-        startup.warn(
-            "is not run: the probe's timings only set how long the other probes may fail after a start"
-        )
+        startup.warn("is not run: its timings only set how long the other probes may fail after a start")
 
 
 def _action(probe: Part) -> list[object]:
@@ -99,4 +105,4 @@ def _of_group(pod: Pod, container: Part) -> None:
     of_pod, own = pod.spec.at("securityContext"), container.at("securityContext")
     wanted, group = of_pod.at("fsGroup"), own.at("runAsGroup") or of_pod.at("runAsGroup")
     if wanted and wanted.text() != group.text() and not pod.is_process:
-        wanted.warn("is left out: volumes belong to the container's user, and runAsGroup sets its group")
+        wanted.warn("is ignored: volumes belong to the container's user, and runAsGroup sets its group")

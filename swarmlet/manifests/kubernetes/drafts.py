@@ -61,7 +61,7 @@ class Sources:
         if value or ((top is None or value is not None) and stored in self.namespace.options.stored_secrets):
             return stored
         if top is not None and top.at("type").text() == HELM_RELEASE:
-            name.refuse("it is a release of Helm, whose values no pod gets: name another Secret")
+            name.refuse("this Secret stores a Helm release, which pods cannot use: specify another Secret")
         if value is None and name and key and not optional:
             name.wait(f"the key {key.text()} of Secret {name.text()}", stored)
         return None if value is None else ""
@@ -97,8 +97,10 @@ class Draft:
             return "until the coordinator and all agents run 0.3.0 or newer"
         if present is not None:
             if self.pod.key not in options.renewed:
-                return "as it was deployed, until you change the pod with kubectl or create it again"
-            origin.warn(f"from this change on {news}")
+                return (
+                    "as in the existing deployment, until you change the pod with kubectl or create it again"
+                )
+            origin.warn(f"after this change, {news}")
         return ""
 
     def put(self, path: str, value: Any, origin: Part) -> None:

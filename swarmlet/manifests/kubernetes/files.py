@@ -22,16 +22,21 @@ _ACTION: Final = re.compile(
 _OF_CHART: Final = re.compile(r"\{\{-? *(?:\$?\.(?:Values|Release|Chart)\b|include \")")
 _LITERAL: Final = re.compile(r"(?:true|false|0|-?[1-9][0-9]{0,17})\Z")
 _NOT_RENDERED: Final = (
-    "this is a template of a Helm chart: render it,  helm template NAME CHART | stratoswarm deploy -"
+    "this is a Helm chart template, which must be rendered first:  helm template NAME CHART | stratoswarm "
+    "deploy -"
 )
 _TOO_LARGE: Final = (
-    "a file may have 1 MiB: split it into several files of one folder, and put large data into an image"
+    "the file is larger than 1 MiB: split it into several files in one folder, and put large data into an "
+    "image"
 )
 _HOOK_AT_ONCE: Final = (
-    "this hook of Helm is deployed with all else, not before or after:  helm install  keeps the order"
+    "this Helm hook is deployed together with the other objects, not before or after them; to keep the "
+    "order, use  helm install"
 )
-_HOOK_LEFT_OUT: Final = "is left out: Helm runs this hook at a test, a rollback or a deletion"
-_KUSTOMIZATION: Final = "this is a kustomization:  kubectl kustomize FOLDER | stratoswarm deploy -"
+_HOOK_LEFT_OUT: Final = "is ignored: Helm runs this hook only for a test, a rollback or a deletion"
+_KUSTOMIZATION: Final = (
+    "this is a kustomization, which must be rendered first:  kubectl kustomize FOLDER | stratoswarm deploy -"
+)
 
 
 class Objects:
@@ -88,13 +93,14 @@ class Objects:
             first = self._values[key].line
             if manifest != self.manifests[key]:
                 place = f"{getattr(first, 'file', '')}:{first}"
-                text = f"it is there twice, first in {place}: remove one, or give it another name"
+                text = f"this object is already defined in {place}: remove or rename one of the two"
                 self.faults.append(Fault(value.line, f"{key.kind}/{key.name}", text))
             return
         self.manifests[key], self._values[key] = manifest, value
         if self._namespace not in {None, key.namespace} and key.kind != "Namespace":
             text = (
-                f"it is {key.namespace[:63]}, and --namespace says {self._namespace}: leave one of them out"
+                f"the namespace is {key.namespace[:63]}, but --namespace is {self._namespace}: remove one of "
+                "them"
             )
             self.faults.append(self.fault(key, Remark("metadata.namespace", text)))
 
@@ -128,7 +134,7 @@ def _documents(name: str, data: bytes, budget: Budget) -> tuple[list[Value], lis
     if template and (faults or any(unrendered(list(map(_plain, values))))):
         raise template
     if b"{{" in data and (fault := next((one for one in faults if one.text == document.NAME_NOT_TEXT), None)):
-        raise FaultyError(fault.line, "this is a template: put values in place of each {{ }}")
+        raise FaultyError(fault.line, "this file is a template: replace each {{ }} with a value")
     return values, faults
 
 

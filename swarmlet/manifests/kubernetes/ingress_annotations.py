@@ -40,28 +40,38 @@ _SILENT: Final = frozenset(
         "websocket-services",
     ]
 )
-_ONLY_GUARD: Final = "and it may be the only password: let the program ask for one, and remove this"
+_ONLY_GUARD: Final = (
+    "and this annotation may be the app's only protection: add authentication to the app itself, and remove "
+    "the annotation"
+)
 #: Patterns of names that are refused, each with its reason; the first holds for any prefix.
 _REFUSED: Final = (
     (
         r"(\A|[-._])(o?auth[nz2]?|jwt|oidc)([-._]|\Z)",
-        f"the proxy asks for no sign-in or client certificate, {_ONLY_GUARD}",
+        f"the cluster's proxy does not support sign-in or client certificates, {_ONLY_GUARD}",
     ),
     (
         r"tls\.options|mtls|authentication|client-(ca|cert)",
-        f"the proxy asks for no client certificate, {_ONLY_GUARD}",
+        f"the cluster's proxy does not support client certificates, {_ONLY_GUARD}",
     ),
     (
         r"snippet|middleware|plugin|filter|predicate|polic(y|ies)|config-(backend|frontend)|\Aallow(ed)?_",
-        f"the proxy runs no rules of another one, {_ONLY_GUARD}",
+        f"the cluster's proxy cannot run the rules of another proxy, {_ONLY_GUARD}",
     ),
     (
         r"\A(?!limit-).*(deny|block|black|allow|white)[-_]?list|inbound-cidrs|security-groups",
-        "the proxy has one list of visitors: name those who may come in  allowlist-source-range",
+        (
+            "the cluster's proxy supports only one kind of address list: put the allowed addresses in  "
+            "allowlist-source-range"
+        ),
     ),
     (
         r"rewrite|regex|strip-path",
-        "a program gets plain paths unchanged: remove this, and give it a host of its own or its base path",
+        (
+            "the cluster's proxy does not rewrite paths or match patterns: remove this annotation, and give "
+            "the "
+            "app its own host name or configure its base path"
+        ),
     ),
 )
 
@@ -89,10 +99,13 @@ def settings_of(annotations: Part) -> Settings:
         elif reason := _why_refused(name, entry.text(), is_of_controller=is_of_controller):
             entry.refuse(reason)
         elif is_of_controller and name == "canary" and entry.flag():
-            entry.warn("the Ingress is left out: let one Service select the old and the new pods")
+            entry.warn(
+                "canary Ingresses are not supported, so this Ingress is ignored: let one Service select "
+                "both the old and the new pods"
+            )
             settings = settings._replace(is_canary=True)
         elif is_of_controller:
-            entry.warn("is left out: the proxy has no such setting")
+            entry.warn("is ignored: the cluster's proxy does not support this setting")
     return settings
 
 
@@ -107,14 +120,17 @@ def _why_refused(name: str, value: str, *, is_of_controller: bool) -> str:
 def _upstream(entry: Part) -> Upstream | None:
     upstream = UPSTREAMS.get(entry.text().strip().lower())
     if upstream is None:
-        entry.refuse(f"the proxy does not speak {entry.text()[:40]!r}: write HTTP, HTTPS, GRPC or GRPCS")
+        entry.refuse(
+            f"the cluster's proxy does not support the protocol {entry.text()[:40]!r}: use HTTP, HTTPS, "
+            "GRPC or GRPCS"
+        )
     return upstream
 
 
 def _visitors(entry: Part, earlier: tuple[str, ...]) -> tuple[str, ...]:
     visitors = tuple(dict.fromkeys(entry.text().replace(",", " ").split()))
     if not 0 < len(visitors) <= _MOST_VISITORS:
-        entry.refuse(f"it may have 1 to {_MOST_VISITORS} addresses or networks, with commas between them")
+        entry.refuse(f"the value must be 1 to {_MOST_VISITORS} addresses or networks, separated by commas")
     elif wrong := next((text for text in visitors if not is_network(text)), ""):
         entry.refuse(f"{wrong[:45]!r} is not an IP address or network: write 192.168.0.0/16")
     elif earlier and set(earlier) != set(visitors):

@@ -18,7 +18,9 @@ from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_
 from swarmlet.model.network_spec import MOST_DOMAINS, Upstream
 
 _TLS_KEYS: Final = {"certificate": "tls.crt", "key": "tls.key"}
-_TOO_MANY: Final = f"a pod may have {MOST_DOMAINS} hosts and paths of Ingresses: let one path include others"
+_TOO_MANY: Final = (
+    f"a pod can have at most {MOST_DOMAINS} Ingress hosts and paths: combine paths under a common prefix"
+)
 
 
 def set_domains(draft: Draft) -> None:
@@ -74,12 +76,12 @@ def _port_of(route: Route, service: Service) -> Part | None:
 def _why_unreached(port: Part, pod: Pod) -> str:
     """Return why no domain leads through a port of a Service to a pod; empty if one does."""
     if pod.mode not in {"service", "daemon"}:
-        return f"{pod.key} does not run all the time"
+        return f"{pod.key} is not a long-running workload"
     if not 0 < (target := target_of(port, pod)) <= 65535:
         return f"{pod.key} has no port {port.at('targetPort').text()[:40]}: correct the Service's targetPort"
     own = [entry for container in pod.containers[:1] for entry in container.quiet().at("ports").items()]
     if pod.is_process and own and own[0].at("containerPort").whole() != target:
-        return f"{pod.key} is a process, and is reached at its first port alone: name that one"
+        return f"{pod.key} runs as a process, which can be reached only on its first port: use that port"
     return ""
 
 
@@ -111,7 +113,7 @@ def _pair(namespace: Namespace, name: str) -> dict[str, str]:
 def check_ingress(key: Key, top: Part, namespace: Namespace) -> None:
     """Add the remarks about an Ingress; ``--without`` leaves it out only as a whole."""
     if not namespace.options.deployed.is_updated:
-        text = "domains need the coordinators and all agents to be of 0.3.0: update them first"
+        text = "domains require version 0.3.0 or newer on the coordinators and all agents: update them first"
         top.at("kind").refuse(text, INGRESS)
         return
     own = top.quiet()
@@ -120,12 +122,12 @@ def check_ingress(key: Key, top: Part, namespace: Namespace) -> None:
         _check_route(route, namespace)
     for _, name in ingress.secrets:
         if namespace.find("Secret", name.text()) is not None and not _pair(namespace, name.text()):
-            name.warn("is left out: give the Secret values for tls.crt and tls.key")
+            name.warn("is ignored: the Secret must have values for tls.crt and tls.key")
     names = {route.service for route in ingress.routes}
     services = (service for service in namespace.services if service.key.name in names)
     pods = {pod.key: pod for service in services for pod in namespace.selected(service)}
     if crowded := next((pod for pod in pods.values() if _has_too_many(namespace, pod)), None):
-        own.at("spec", "rules").refuse(f"{crowded.key} would have too many: {_TOO_MANY}")
+        own.at("spec", "rules").refuse(f"{crowded.key} would have too many routes: {_TOO_MANY}")
     top.remarks.warnings += own.remarks.warnings
     top.remarks.refusals += (remark._replace(without=INGRESS) for remark in own.remarks.refusals)
 
@@ -135,10 +137,10 @@ def _check_route(route: Route, namespace: Namespace) -> None:
     address = route.host + route.place[1].rstrip("/")[:80]
     if (first.ingress, first.backend.path) != (route.ingress, route.backend.path):
         if first.is_default or not route.is_default:
-            route.backend.warn(f"is left out: {first.ingress} has {address} too; remove one of them")
+            route.backend.warn(f"is ignored: {first.ingress} also defines {address}; remove one of them")
         return
     for rival in (other for other in others[:1] if other.ingress != route.ingress and not other.is_default):
-        route.backend.warn(f"it gets the requests for {address} in place of {rival.ingress}")
+        route.backend.warn(f"this backend now gets the requests for {address} instead of {rival.ingress}")
     reason, topic = _why_nowhere(route, namespace)
     if reason:
         route.backend.warn(f"{address} is not served: {reason}", topic)
@@ -150,14 +152,14 @@ def _why_nowhere(route: Route, namespace: Namespace) -> tuple[str, Topic]:
         return "a wildcard needs a certificate; create the Secret that  tls  names", Topic.OTHER
     service = next((service for service in namespace.services if service.key.name == route.service), None)
     if service is None:
-        return f"there is no Service {route.service[:63]} so far", Topic.OTHER
+        return f"the Service {route.service[:63]} does not exist yet", Topic.OTHER
     if service.type == "ExternalName" or not service.spec.at("selector") or service.replica is not None:
         what = "pods only" if service.replica is None else "all pods of a workload"
         count = "none" if service.replica is None else "one"
-        return f"a domain leads to {what}, and {service.key} selects {count}", Topic.OTHER
+        return f"a domain can route to {what}, but {service.key} selects {count}", Topic.OTHER
     if (port := _port_of(route, service)) is None:
-        return f"{service.key} has no such port of TCP; name one of its  ports", Topic.OTHER
+        return f"{service.key} has no such TCP port; use one of its  ports", Topic.OTHER
     reasons = [_why_unreached(port, pod) for pod in namespace.selected(service)]
     if not reasons:
-        return f"{service.key} is there, but {NO_PODS}", Topic.NO_PODS_YET
+        return f"{service.key} exists, but {NO_PODS}", Topic.NO_PODS_YET
     return reasons[0] if all(reasons) else "", Topic.OTHER

@@ -17,7 +17,7 @@ from swarmlet.manifests.kubernetes.object_reader import Part, part_of
 INGRESS: Final = "Ingress"
 OLD_VERSIONS: Final = ("extensions/v1beta1", "networking.k8s.io/v1beta1")
 _MOST_PATHS: Final = 256
-_NO_HOST: Final = "is left out: a domain needs a name; write a rule with  host,  such as shop.local"
+_NO_HOST: Final = "is ignored: a host name is required; add a rule with  host,  such as shop.local"
 _EXPRESSION: Final = re.compile(r"[()\[\]{}|*+?^$\\]")
 
 #: A host, a path, and whether the path is exact.
@@ -87,7 +87,7 @@ def ingress_in(key: Key, top: Part) -> Ingress:
     entries = [entry.check(tables.INGRESS_TLS) for entry in spec.at("tls").items()]
     paths = sum(len(rule.at("http", "paths").items()) or 1 for rule in rules)
     if max(paths, sum(len(entry.at("hosts").items()) or 1 for entry in entries)) > _MOST_PATHS:
-        spec.refuse(f"an Ingress may have {_MOST_PATHS} paths and as many hosts: split it")
+        spec.refuse(f"an Ingress can have at most {_MOST_PATHS} paths and as many hosts: split the Ingress")
         return Ingress(key)
     if spec and not (rules or spec.at("defaultBackend")):
         spec.at("rules").required()
@@ -102,8 +102,8 @@ def ingress_in(key: Key, top: Part) -> Ingress:
     for host in filter(needs_certificate, hosts):
         if host not in dict(secrets):
             hosts[host].refuse(
-                "authorities issue wildcards only by DNS: name a Secret with the certificate in  tls,"
-                "  or list each name"
+                "wildcard certificates cannot be requested automatically: specify a Secret with the "
+                "certificate in  tls,  or list each host name"
             )
     if top.remarks.refusals or settings.is_canary:
         return Ingress(key)
@@ -142,7 +142,7 @@ def _path(entry: Part) -> tuple[str, bool]:
     if kind == "ImplementationSpecific" and _EXPRESSION.search(text):
         path.refuse(f"{text[:60]!r} is a pattern: write a plain path such as /admin, with  pathType: Prefix")
     elif not text.startswith("/"):
-        path.refuse("it has to begin with a slash")
+        path.refuse("the path must begin with a slash")
     else:
         try:
             return normal_path(text, exact=is_exact), is_exact
@@ -161,9 +161,9 @@ def _backend(backend: Part) -> Part | None:
     service.at("name").required().text()
     number, name = service.at("port", "number"), service.at("port", "name")
     if bool(number.whole()) == bool(name.text()):
-        service.at("port").refuse("write either its  number  or its  name")
+        service.at("port").refuse("specify either the port's  number  or its  name")
     elif not 0 <= number.whole() <= 65535:
-        number.refuse("it may be a port from 1 to 65535")
+        number.refuse("the value must be a port from 1 to 65535")
     return service
 
 

@@ -93,7 +93,7 @@ def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Par
         if place := mount.place_of(item.at("path").required().text()):
             mode = item.at("mode") or mount.source.at("defaultMode")
             if not mode.quiet().whole(0o644) & 0o004:
-                mode.warn("is left out: other users of the container may read the file too")
+                mode.warn("is ignored: other users of the container may read the file too")
             yield item.at("key"), place, item
 
 
@@ -125,7 +125,7 @@ def _secret(mount: _Mount) -> None:
         if secret := draft.sources.secret(name, key, optional=optional):
             draft.enter("secret_files", f".{place}" if draft.pod.is_process else place, secret, mount.entry)
         elif secret is not None:
-            item.warn(f"the key {key.text()} is left out: its value is empty")
+            item.warn(f"the key {key.text()} is ignored, because its value is empty")
 
 
 def _downward(mount: _Mount) -> None:
@@ -142,7 +142,7 @@ def _projected(mount: _Mount) -> None:
                 inherited = {"defaultMode": mount.source.at("defaultMode").value, **entry.value}
                 _SOURCES[kind](mount._replace(source=entry._replace(value=inherited)))
             else:
-                entry.warn(f"is left out: {tables.POD['serviceAccountName'].text}")
+                entry.warn(f"is ignored: {tables.POD['serviceAccountName'].text}")
 
 
 # ---- volumes
@@ -175,8 +175,8 @@ def _volume(mount: _Mount, name: str, size_mb: int, sub_paths: set[str]) -> str:
 def _refuse_nested(mount: _Mount, sub_paths: set[str]) -> None:
     if any(other != mount.sub_path and (not other or is_in(mount.sub_path, other)) for other in sub_paths):
         mount.entry.at("subPath").refuse_unshared(
-            f"each subPath is {APART}, and another mount has the folder above it: mount the same folder in"
-            " both"
+            f"each subPath is {APART}, and another mount uses the parent folder: mount the same folder in "
+            "both"
         )
 
 
@@ -200,8 +200,8 @@ def _claim(mount: _Mount) -> None:
     pod, sources, name = mount.draft.pod, mount.draft.sources, mount.source.at("claimName")
     if pod.replicas > 1 or pod.key.kind == "DaemonSet":
         mount.source.refuse(
-            "a volume stays on one node and belongs to one replica: run one, or give each its own by the"
-            " volumeClaimTemplates of a StatefulSet"
+            "several replicas cannot share a volume: run one replica, or use a StatefulSet with "
+            "volumeClaimTemplates to give each replica its own volume"
         )
     claims = sources.namespace.claims
     if why := claims.why_of_replica(name.text()):
@@ -227,7 +227,7 @@ def _empty_dir(mount: _Mount) -> None:
         if len(users) > 1:
             mount.entry.warn("each container has its own /dev/shm")
     elif draft.pod.is_process:
-        mount.source.warn("is left out: a process writes to its own directory")
+        mount.source.warn("is ignored: a process writes to its own directory")
     elif len(users) > 1:
         _lasting_volume(mount, "since several containers share it")
     elif steps and users == {first}:
@@ -249,13 +249,17 @@ def _own_empty_dir(mount: _Mount) -> None:
         and known
         and volume_name(mount.name, mount.sub_path) in (item.name for item in known.volumes)
     ):
-        _lasting_volume(mount, "as it was deployed; with another name it ends with its pod")
+        _lasting_volume(
+            mount, "as in the existing deployment; if you rename the emptyDir, it is deleted with its pod"
+        )
         return
     if is_large and len(_mounts_in(mount)) > 1:
         _lasting_volume(mount, "since it is mounted twice")
         return
     is_in_memory = mount.source.at("medium").text() == "Memory"
-    news = "it holds up to its sizeLimit" + ("" if is_in_memory else ", on disk, and outlasts restarts")
+    news = "the emptyDir can grow to its sizeLimit" + (
+        "" if is_in_memory else ", is stored on disk, and survives restarts"
+    )
     why = draft.why_as_before(
         mount.source, news, lambda spec: not (spec.container and spec.container.scratch_mb)
     )
@@ -286,7 +290,9 @@ def _mounts_in(mount: _Mount) -> list[Part]:
 
 
 def _lasting_volume(mount: _Mount, why: str) -> None:
-    mount.source.warn(f"is a volume here: it keeps its content, and holds the pod on its node, {why}")
+    mount.source.warn(
+        f"is stored as a persistent volume, which keeps its content and ties the pod to its node, {why}"
+    )
     _volume(
         mount, mount.name, mount.source.at("sizeLimit").megabytes(), _sub_paths(mount.draft.pod, mount.name)
     )
@@ -303,7 +309,7 @@ def _scratch(mount: _Mount) -> None:
     if len(_mounts_in(mount)) > 1:
         mount.entry.warn("each mount of this emptyDir gets separate files: mount it once, or use a claim")
     if mount.entry.at("readOnly").flag():
-        mount.entry.at("readOnly").warn("is left out: a container may write to its emptyDir")
+        mount.entry.at("readOnly").warn("is ignored: an emptyDir is always writable")
     draft.add("scratch", mount.path, mount.entry)
     draft.mounted[mount.path] = mount.name, mount.sub_path
 
@@ -328,11 +334,14 @@ def set_scratch_limit(draft: Draft) -> None:
 def _host_path(mount: _Mount) -> None:
     path = posixpath.normpath(mount.source.at("path").required().text())
     if any(is_in(path, zone) for zone in _TIME_ZONE):
-        mount.source.warn("is left out: set the variable TZ to choose the time zone")
+        mount.source.warn("is ignored: set the variable TZ to choose the time zone")
     elif path.startswith("/dev/") and mount.path.startswith("/dev/"):
         mount.draft.add("devices", path if path == mount.path else f"{path}:{mount.path}", mount.source)
     else:
-        text = "a device's own files stay closed: use a claim, or  folders  of a deploy file"
+        text = (
+            "hostPath cannot mount files of the node: use a persistentVolumeClaim, or  folders  in a deploy "
+            "file"
+        )
         is_of_device = path == "/" or any(is_in(path, place) for place in _OF_DEVICE)
         mount.source.refuse(text, "hostPath", has_data=not is_of_device)
 

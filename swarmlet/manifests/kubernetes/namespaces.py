@@ -31,7 +31,7 @@ from swarmlet.model.spec import HOSTNAME
 #: The reason why a pod that could run together finds no names, and is not found.
 SPREAD: Final = "is spread over nodes"
 #: The reason why a Service leads nowhere; kubectl hears it only with a hint, as it may send the pods next.
-NO_PODS: Final = "it selects no workload so far"
+NO_PODS: Final = "the Service does not select any workload yet"
 
 
 class Options(NamedTuple):
@@ -133,14 +133,18 @@ class Namespace:
     def why_together(self, pod: Pod) -> str:
         """Return why a pod runs together unless somebody says otherwise; empty if it does not."""
         if not self.has_addresses:
-            return "Services have names only there, until all is of 0.3.0" if self._has_engine_names else ""
+            return (
+                "Service names resolve only within one node until the whole cluster runs 0.3.0 or newer"
+                if self._has_engine_names
+                else ""
+            )
         if self._needs_udp:
-            return "a Service has a port of UDP"
+            return "a Service has a UDP port"
         if not pod.chooses_nodes and any(one.is_headless and one.selects(pod) for one in self.services):
-            return "pods of a headless Service may tell each other their addresses"
+            return "pods of a headless Service may connect to each other by IP address"
         # Its node keeps what its image declares as volumes, also after a stop.
         known = self.options.deployed.known.get((self.name, pod.workload_names[0]))
-        return "they were deployed so" if known and known.together else ""
+        return "the pods were first deployed on one node" if known and known.together else ""
 
     def is_as_before(self, pod: Pod) -> bool:
         """Return whether a pod has what ``32b09f17`` made of Services: it would restart otherwise."""
@@ -200,7 +204,7 @@ class Namespace:
         """Return why the names of a Service lead nowhere; empty if they lead to a pod."""
         pods = self.selected(service)
         if not pods:
-            return NO_PODS if service.spec.at("selector") else "it has no selector"
+            return NO_PODS if service.spec.at("selector") else "the Service has no selector"
         if self.has_addresses or any(map(self.is_together, pods)):
             return ""
         return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
@@ -239,8 +243,8 @@ class Namespace:
         service.spec.required().check(tables.SERVICE)
         if not is_node_name(service.key.name):
             service.spec.warn(
-                f"the name {service.key.name[:70]} is not found: it may have up to 63 characters of a-z,"
-                " digits and -"
+                f"the name {service.key.name[:70]} does not resolve: it must have at most 63 characters, of "
+                "a-z, digits and -"
             )
         if service.type == "ExternalName":
             self._check_external(service)
@@ -248,15 +252,15 @@ class Namespace:
         address = service.spec.at("clusterIP")
         if address and not (service.is_headless or is_usable_ip(address.text())):
             address.warn(
-                "is left out: the cluster chooses the address, or accepts one in"
-                f" {' or '.join(CHOSEN_CLUSTER_IPS)}"
+                f"is ignored: the address must be in {' or '.join(CHOSEN_CLUSTER_IPS)}, so the cluster "
+                "chooses another"
             )
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason and (service.type == "ClusterIP" or not pods):
             hint = "" if pods else near_miss(service, {pod.key: pod.labels for pod in self.pods})
             reason += f"; {hint}" if hint else ""
             topic = Topic.OTHER if hint else self.topic_of(service)
-            service.spec.at("selector").warn(f"the name {service.key.name} is not found: {reason}", topic)
+            service.spec.at("selector").warn(f"the name {service.key.name} does not resolve: {reason}", topic)
         if service.type != "ClusterIP":
             _check_published(service, pods)
         if service.ports[MOST_SERVICE_PORTS:]:
@@ -267,8 +271,8 @@ class Namespace:
             _check_port(service, port)
             if holder := self.holder_of(service, port):
                 port.at("port").warn(
-                    f"is pending, since {holder} has this port of the coordinator: choose another, or create"
-                    " the Service again once it is free"
+                    f"is pending, because {holder} already uses this port on the coordinator: choose "
+                    "another port, or create the Service again once the port is free"
                 )
             if pods and not reason:
                 self._check_target(service, port, pods)
@@ -278,36 +282,41 @@ class Namespace:
         target = next(filter(None, (target_of(port, pod) for pod in pods)), 0)
         is_direct = service.has_udp or not self.has_addresses
         if not target:
-            port.at("targetPort").warn(f"is left out: {pods[0].key} has no port of this name")
+            port.at("targetPort").warn(f"is ignored: {pods[0].key} has no port with this name")
         elif doubt := why_undeclared(service, port, pods):
             port.at("targetPort").warn(doubt)
         if not target or service.type != "ClusterIP":
             return
         if protocol_of(port) and not any(map(self.is_together, pods)):
-            port.warn(f"UDP does not reach {name}: UDP by name works only between pods that run together")
+            port.warn(
+                f"UDP cannot reach {name}: Service names work for UDP only between pods that run together "
+                "on one node"
+            )
         elif target != number and is_direct and any(map(self.is_together, pods)):
             port.warn(
-                f"pods reach it at {name}:{target}, not at {name}:{number}; their variables and arguments"
-                " are changed to say so, files and images are not"
+                f"pods reach this Service at {name}:{target}, not at {name}:{number}; the port is rewritten "
+                "in their variables and arguments, but not in files or images"
             )
 
     def _check_external(self, service: Service) -> None:
         host = service.spec.at("externalName")
         if not self.has_addresses:
-            host.warn("is left out until the coordinator and all agents run 0.3.0 or newer")
+            host.warn("is ignored until the coordinator and all agents run 0.3.0 or newer")
         elif service.key.name not in self.external_names:
             host.warn(
-                f"is left out: it has to be a host name, and a namespace may have at most {MOST_EXTERNAL}"
-                " external names"
+                "is ignored: the value must be a host name, and a namespace can have at most "
+                f"{MOST_EXTERNAL} external names"
             )
 
 
 def _check_published(service: Service, pods: list[Pod]) -> None:
     if pods and service.replica is not None:
-        service.spec.at("type").warn("no port is published: only the Service's name can lead to one pod")
+        service.spec.at("type").warn(
+            "no port is published: a Service that selects a single pod can be reached only by its name"
+        )
     elif pods[1:]:
         service.spec.at("selector").warn(
-            f"the Service selects several workloads, but its ports lead only to {pods[0].key}"
+            f"the Service selects several workloads, but its ports forward only to {pods[0].key}"
         )
 
 
@@ -315,10 +324,10 @@ def _check_port(service: Service, port: Part) -> None:
     protocol_of(port)
     service.published(port)
     if service.type == "LoadBalancer" and port.at("nodePort").quiet().whole():
-        port.at("nodePort").warn("is left out: a LoadBalancer publishes only its  port,  not a nodePort")
+        port.at("nodePort").warn("is ignored: a LoadBalancer publishes only its  port,  not a nodePort")
     for number in (port.at("port").required(), port.at("nodePort"), port.at("targetPort")):
         if number.text().lstrip("-").isdecimal() and not 0 <= number.whole() <= 65535:
-            number.refuse("it may be a port from 1 to 65535")
+            number.refuse("the value must be a port from 1 to 65535")
 
 
 def _together_annotation(top: Part) -> bool | None:

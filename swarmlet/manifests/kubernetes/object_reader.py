@@ -154,14 +154,14 @@ class Part(NamedTuple):
     def items(self) -> list[Part]:
         """Return the values of a list."""
         if self.is_given and not isinstance(self.value, list):
-            self.refuse("it has to be a list, whose entries begin with a hyphen")
+            self.refuse("the value must be a list, whose entries begin with a hyphen")
             return []
         return [Part(item, join(self.path, at), self.remarks) for at, item in enumerate(self.value or ())]
 
     def text(self, default: str = "") -> str:
         """Return a text."""
         if isinstance(self.value, list | Mapping):
-            self.refuse("it has to be one value")
+            self.refuse("expected a single value, not a list or a mapping")
             return default
         if isinstance(self.value, bool):
             return str(self.value).lower()
@@ -196,7 +196,7 @@ class Part(NamedTuple):
         """Return one of some words, by default the first."""
         text = self.text(known[0])
         if text not in known:
-            self.refuse(f"{text[:40]!r} is not known; it may be {', '.join(known)}")
+            self.refuse(f"unknown value {text[:40]!r}; the valid values are {', '.join(known)}")
         return text if text in known else known[0]
 
     def quantity(self) -> float:
@@ -215,7 +215,7 @@ class Part(NamedTuple):
     def required(self) -> Part:
         """Return this value; refuse it if it is missing."""
         if not self:
-            self.refuse("it is missing")
+            self.refuse("this field is required")
         return self
 
     def quiet(self) -> Part:
@@ -243,16 +243,16 @@ class Part(NamedTuple):
         for name, entry in self._set_entries():
             row = table.get(name)
             if row is None and len(self.remarks.refusals) >= MOST_FAULTS - 1:
-                self.refuse("it has too many fields that do not exist here")
+                self.refuse("too many unknown fields")
                 break
             if row is None:
                 near = suggestion(name, table)
-                text = f"there is no such field here; {near or 'look at the spaces before it, or remove it'}"
+                text = f"unknown field; {near or 'check its indentation, or remove it'}"
                 entry.refuse(text, name, has_data=_is_of_volumes(name), is_typo=bool(near))
             elif row.effect is Effect.REFUSED:
                 entry.refuse(row.text, name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.WARNED and not row.holds_for(entry.value):
-                entry.warn(f"is left out: {row.text}")
+                entry.warn(f"is ignored: {row.text}")
         return self
 
     def check_known(self, table: Mapping[str, Row]) -> None:
@@ -270,7 +270,7 @@ class Part(NamedTuple):
         if isinstance(self.value, Mapping):
             return self.value
         if self:
-            self.refuse("it has to be a map of names and values")
+            self.refuse("the value must be a mapping of names and values")
         return {}
 
 

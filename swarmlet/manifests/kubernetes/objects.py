@@ -27,12 +27,12 @@ def row_of(manifest: Manifest) -> Row:
         return known.row
     if not group or group.endswith(".k8s.io") or "." not in group:
         near = "" if known else suggestion(kind, tables.KINDS, likeness=0.85)
-        advice = near or "remove it; docs/guides/kubectl.md lists the kinds"
-        return Row(Effect.REFUSED, f"there is no kind {kind[:63]} here: {advice}", is_typo=bool(near))
+        advice = near or "remove the object; docs/guides/kubectl.md lists the supported kinds"
+        return Row(Effect.REFUSED, f"the kind {kind[:63]} is not supported: {advice}", is_typo=bool(near))
     return Row(
         Effect.REFUSED,
-        f"{kind[:63]} is a custom resource of {group[:100]}, and no operator runs here: deploy the"
-        " workloads that it would make",
+        f"{kind[:63]} is a custom resource of {group[:100]}, and operators are not supported: deploy the "
+        "workloads that the operator would create",
     )
 
 
@@ -120,7 +120,7 @@ class Pod:
             return "runs on every node"
         if self.is_process:
             return "runs as a process"
-        return "has the network of its node" if self.spec.at("hostNetwork").flag() else ""
+        return "uses the host network" if self.spec.at("hostNetwork").flag() else ""
 
     @cached_property
     def chooses_nodes(self) -> bool:
@@ -168,7 +168,7 @@ def data_of(top: Part) -> dict[str, bytes]:
     for field in (encoded, plain):
         for key, entry in top.at(field).entries().items():
             if not _KEY.match(key):
-                entry.refuse("a key may have letters, digits and . _ -")
+                entry.refuse("a key can contain only letters, digits and . _ -")
                 continue
             values[key] = _decoded(entry) if field == encoded else entry.text().encode(errors="replace")
     return values
@@ -179,5 +179,5 @@ def _decoded(entry: Part) -> bytes:
         return base64.b64decode("".join(entry.text().split()), validate=True)
     except ValueError:
         field = "stringData" if entry.path.startswith("data") else "data"
-        entry.refuse(f"it is not base64: encode it, or write the text itself under  {field}")
+        entry.refuse(f"the value is not base64: encode it, or put the plain text under  {field}")
         return b"?"

@@ -90,7 +90,9 @@ def _set_tasks(draft: Draft) -> None:
     if pod.key.kind == "Job":
         draft.put("parallel", job.at("parallelism").whole() or 1, job.at("parallelism"))
     if job.at("completionMode").choice("NonIndexed", "Indexed") == "Indexed":
-        job.at("completionMode").warn("a task finds its number in $SWARM_INDEX, not in $JOB_COMPLETION_INDEX")
+        job.at("completionMode").warn(
+            "each task gets its index in $SWARM_INDEX, not in $JOB_COMPLETION_INDEX"
+        )
 
 
 def _set_schedule(draft: Draft, spec: Part) -> None:
@@ -99,9 +101,12 @@ def _set_schedule(draft: Draft, spec: Part) -> None:
     draft.put("timezone", spec.at("timeZone").text("UTC"), spec.at("timeZone"))
     policy = spec.at("concurrencyPolicy")
     if policy.choice("Allow", "Forbid", "Replace") == "Replace":
-        policy.refuse("a running Job is never stopped for the next one: write Forbid", "concurrencyPolicy")
+        policy.refuse(
+            "Replace is not supported, because a running Job is never stopped for the next run: use Forbid",
+            "concurrencyPolicy",
+        )
     elif policy.text() == "Allow":
-        policy.warn("runs do not overlap here: one that is due during another is left out")
+        policy.warn("runs never overlap: a run is skipped if the previous run is still active")
 
 
 def _set_update(draft: Draft) -> None:
@@ -121,7 +126,8 @@ def _set_update(draft: Draft) -> None:
         draft.put("update.max_unavailable", _ALL, strategy)
     elif way == "OnDelete":
         strategy.at("type").refuse(
-            "a change always replaces the replicas: write RollingUpdate", "updateStrategy"
+            "OnDelete is not supported, because a change always replaces the replicas: use RollingUpdate",
+            "updateStrategy",
         )
     elif most := strategy.at("rollingUpdate", "maxUnavailable"):
         count = most._replace(value=most.text().removesuffix("%")).whole()
@@ -139,7 +145,10 @@ def _set_order(main: Draft, drafts: list[Draft]) -> None:
     if not (drafts[1:] or (present and present.update.order is Order.START_FIRST)):
         is_chosen = bool(strategy.at("rollingUpdate", "maxUnavailable"))
         if main.sources.namespace.has_addresses and not (is_chosen or _stops_first(main)):
-            _warn_of_old_pod_first(strategy, "it runs together:  maxUnavailable: 0  changes that")
+            _warn_of_old_pod_first(
+                strategy,
+                "the pods run together on one node; to start the new pod first, set  maxUnavailable: 0",
+            )
     elif reason := _why_one_copy(drafts, present):
         _warn_of_old_pod_first(strategy, reason)
     else:
@@ -148,7 +157,7 @@ def _set_order(main: Draft, drafts: list[Draft]) -> None:
 
 def _warn_of_old_pod_first(strategy: Part, reason: str) -> None:
     strategy.warn(
-        f"an update ends each old pod before its new one starts, since {reason}", Topic.OLD_POD_FIRST
+        f"an update stops each old pod before starting the new pod, because {reason}", Topic.OLD_POD_FIRST
     )
 
 
@@ -158,14 +167,14 @@ def _why_one_copy(drafts: list[Draft], present: WorkloadSpec | None) -> str:
     if not namespace.has_addresses:
         return "the coordinator or an agent is older than 0.3.0"
     if any("volumes" in draft.fields for draft in drafts):
-        return "both would use one volume"
+        return "both pods would use the same volume"
     if any(map(_holds_of_node, drafts)):
-        return "both would use one port or device of their node"
+        return "both pods would use the same port or device of their node"
     if any(service.has_udp and service.selects(pod) for service in namespace.services):
-        return "callers by UDP keep its address"
+        return "UDP clients keep using the old pod's address"
     # ``32b09f17`` kept the volumes that its images declare, which a copy with another number would lack.
     if present and present.together and present.update.order is Order.AUTO:
-        return "it was deployed so: delete it, and create it again"
+        return "the workload was first deployed that way; to change that, delete it and create it again"
     return ""
 
 
@@ -202,7 +211,7 @@ def _set_constraints(draft: Draft) -> None:
             text = "armv7" if (key, text) == ("kubernetes.io/arch", "arm") else text
             draft.add("constraints", f"{_NODE_KEYS.get(key, f'label.{label}')}{operator}{text}", value)
         elif (text in {"linux", "*"}) != (operator == "=="):
-            value.refuse("nodes run containers of Linux")
+            value.refuse("only Linux containers are supported")
 
 
 def _set_spread(draft: Draft) -> None:
@@ -211,24 +220,27 @@ def _set_spread(draft: Draft) -> None:
         key, strictness = constraint.at("topologyKey"), constraint.at("whenUnsatisfiable")
         label = key.text().removeprefix("beta.")
         if not re.match(LABEL_KEY, label) or len(draft.fields.get("spread_by", ())) == MOST_SPREAD_LABELS:
-            constraint.warn(f"is left out: {tables.SPREAD}")
+            constraint.warn(f"is ignored: {tables.SPREAD}")
             continue
         if label != "kubernetes.io/hostname":
             draft.add("spread_by", _NODE_KEYS.get(label, key.text()), key)
         if strictness.text() != "ScheduleAnyway":
-            constraint.warn("is a preference here: a replica runs where there is room, instead of waiting")
+            constraint.warn(
+                "is treated as a preference: if the constraint cannot be met, a replica runs on any node "
+                "with free resources instead of waiting"
+            )
 
 
 def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     """Yield the label, the operator and the value of each required condition; warn of the others."""
     for name in ("podAffinity", "podAntiAffinity"):
         if any(affinity.at(name).entries().values()):
-            affinity.at(name).warn(f"is left out: {tables.SPREAD}")
+            affinity.at(name).warn(f"is ignored: {tables.SPREAD}")
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
     if terms[1:]:
         required.warn(
-            "is left out: alternative terms are not supported; give the nodes a label, and use nodeSelector"
+            "is ignored: alternative terms are not supported; give the nodes a label, and use nodeSelector"
         )
         return
     matches = (term.at(name) for term in terms for name in ("matchExpressions", "matchFields"))
@@ -240,7 +252,7 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
         elif operator in {"In", "Exists"} and not values[1:]:
             yield label, "==", values[0]
         else:
-            condition.warn("is left out: a constraint can have only one value; use nodeSelector")
+            condition.warn("is ignored: a constraint can have only one value; use nodeSelector")
 
 
 # ---- the network
@@ -270,8 +282,13 @@ def _set_together(draft: Draft) -> None:
     pod, namespace = draft.pod, draft.sources.namespace
     draft.put("together", {}, pod.top.at("metadata"))
     if pod.replicas > 1 and (pod.containers[1:] or namespace.why_together(pod)):
-        spreading = f'{namespace.why_together(pod)}; the annotation  {tables.TOGETHER}: "false"  spreads them'
-        advice = "pods of several containers are not spread" if pod.containers[1:] else spreading
+        spreading = (
+            f"{namespace.why_together(pod)}; to spread the replicas, add the annotation  {tables.TOGETHER}: "
+            '"false"'
+        )
+        advice = (
+            "pods with several containers cannot be spread over nodes" if pod.containers[1:] else spreading
+        )
         _count_of(pod).warn(f"all replicas run on one node: {advice}")
     for service in namespace.services:
         for name in service.names if service.selects(pod) and namespace.has_engine_name(service, pod) else ():
@@ -294,7 +311,8 @@ def _set_services(draft: Draft) -> None:
         draft.add("pod.services", service.entry_for(pod), labels)
     if surplus := [service.key.name for service in services[MOST_SERVICES:]]:
         labels.warn(
-            f"a pod can have at most {MOST_SERVICES} Services, so it is not found as {few(surplus, 3)}"
+            f"a pod can have at most {MOST_SERVICES} Services, so this pod cannot be reached as "
+            f"{few(surplus, 3)}"
         )
 
 
@@ -322,7 +340,9 @@ def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
     """Make the further containers of a pod the sidecars of its first one."""
     pod, name = main.pod, main.fields["name"]
     if sidecars and (reason := _why_no_sidecars(pod)):
-        pod.spec.at("containers").refuse(f"{len(sidecars) + 1} containers: a pod of several {reason}")
+        pod.spec.at("containers").refuse(
+            f"the pod has {len(sidecars) + 1} containers, but a pod with several containers {reason}"
+        )
         return
     for draft in sidecars:
         draft.container.at("name").required()
@@ -341,13 +361,13 @@ def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
 def _why_no_sidecars(pod: Pod) -> str:
     if pod.why_apart:
         return (
-            f"runs on one node in a network of its own, and this one {pod.why_apart}; give the others a"
-            f" {'DaemonSet' if pod.key.kind == 'DaemonSet' else 'Deployment'} each"
+            f"must run on one node with its own network, and this pod {pod.why_apart}; move each other "
+            f"container to its own {'DaemonSet' if pod.key.kind == 'DaemonSet' else 'Deployment'}"
         )
     if pod.mode != "service":
         return (
-            "runs all the time, and this one ends; make initContainers of those that end, and a Deployment"
-            " with a Service of each other"
+            "must be long-running, and this pod exits; turn containers that exit into initContainers, and "
+            "give each other container its own Deployment and Service"
         )
     return ""
 

@@ -32,7 +32,7 @@ def count_references(pod: Pod, namespace: Namespace) -> int:
     mounts = [mount for container in containers for mount in container.at("volumeMounts").items()]
     _refuse_above(MOST_PARTS, len(mounts), "mounts")
     variables = sum(count for container in containers for count in _variables(container, namespace))
-    _refuse_above(MOST_VARIABLES, variables, "variables, with those of  envFrom")
+    _refuse_above(MOST_VARIABLES, variables, "variables, including those from  envFrom")
     keys = {volume.at("name").text(): sum(_keys(volume, namespace)) for volume in volumes}
     brought = [(keys.get(mount.at("name").text(), 0), mount.at("subPath")) for mount in mounts]
     files = sum(min(count, 1) if sub_path else count for count, sub_path in brought)
@@ -43,7 +43,8 @@ def count_references(pod: Pod, namespace: Namespace) -> int:
 def _refuse_above(most: int, count: int, what: str) -> None:
     if count > most:
         raise TooLargeError(
-            f"a pod may have {most} {what}, and it has {count}: split it (docs/reference/limits.md)"
+            f"a pod can have at most {most} {what}, but this pod has {count}: split it "
+            "(docs/reference/limits.md)"
         )
 
 

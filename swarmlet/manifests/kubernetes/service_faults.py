@@ -16,7 +16,7 @@ def near_miss(service: Service, pods: Mapping[Key, Mapping[str, str]]) -> str:
     """Return the labels that the workload with a Service's name lacks; ``pods`` has the labels of each."""
     for key, labels in pods.items():
         if key[1:] == service.key[1:] and (lacking := service.selector.items() - labels.items()):
-            return f"the pods of {key} lack {_labels(dict(lacking))}"
+            return f"the pods of {key} do not have the labels {_labels(dict(lacking))}"
     return ""
 
 
@@ -25,8 +25,11 @@ def why_without_pods(service: Service, pods: Mapping[Key, Mapping[str, str]]) ->
     if service.type == "ExternalName" or any(starmap(service.matches, pods.items())):
         return ""
     if not service.selector:
-        return "it has no selector"
-    return f"it selects no pod: {near_miss(service, pods) or f'none has {_labels(service.selector)}'}"
+        return "the Service has no selector"
+    return (
+        "the Service selects no pod: "
+        f"{near_miss(service, pods) or f'no pod has the labels {_labels(service.selector)}'}"
+    )
 
 
 def why_undeclared(service: Service, port: Part, pods: Sequence[Pod]) -> str:
@@ -40,8 +43,8 @@ def why_undeclared(service: Service, port: Part, pods: Sequence[Pod]) -> str:
         return ""
     numbers = few([*map(str, sorted(declared))], 5)
     return (
-        f"{pods[0].key} declares port {numbers}, not {target_of(port, pods[0])}: connections are refused"
-        " unless it listens there too"
+        f"{pods[0].key} declares port {numbers}, not {target_of(port, pods[0])}: connections are refused "
+        "unless the pod also listens on that port"
     )
 
 

@@ -23,7 +23,7 @@ def set_steps(main: Draft) -> None:
         }
         if options.get("net_admin"):
             container.at("securityContext").refuse(
-                "an init container cannot change the network: leave it out", "capabilities"
+                "an init container cannot change network settings: remove this capability", "capabilities"
             )
         for name in options.get("node_name_env", ()):
             main.add("container.node_name_env", name, container)
@@ -39,7 +39,7 @@ def _warn_of_inherited(step: Draft, main: Draft) -> None:
     """Warn where an init container asks for other settings than it gets from the first container."""
     limits = step.container.at("resources", "limits")
     if step.fields.get("resources") not in (None, main.fields.get("resources")):
-        limits.warn("is left out: an init container has the limits of the first container")
+        limits.warn("is ignored: an init container uses the limits of the first container")
     if len({draft.fields.get("container", {}).get("read_only") for draft in (step, main)}) > 1:
         step.container.at("securityContext", "readOnlyRootFilesystem").warn(
             "an init container uses the readOnlyRootFilesystem setting of the first container"
@@ -57,7 +57,10 @@ def _share_files(step: Draft, main: Draft) -> None:
             main.add(name, entry, origin)
     for path, secret in step.fields.get("secret_files", {}).items():
         if main.fields.get("secret_files", {}).get(path, secret) != secret:
-            origin.refuse(f"the first container has another secret at {path[:80]}: mount one elsewhere")
+            origin.refuse(
+                f"the first container mounts a different secret at {path[:80]}: mount one of the secrets at "
+                "another path"
+            )
         main.enter("secret_files", path, secret, origin)
 
 

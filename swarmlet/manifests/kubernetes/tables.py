@@ -36,10 +36,10 @@ class KindRow(NamedTuple):
     row: Row
 
 
-_NO_API: Final = _warned("workloads have no account, and no API of Kubernetes to ask")
-_NO_GATEWAY: Final = _refused("the Gateway API is not read: write an Ingress for these hosts and paths")
+_NO_API: Final = _warned("workloads have no service account, and cannot call the Kubernetes API")
+_NO_GATEWAY: Final = _refused("the Gateway API is not supported: write an Ingress for these hosts and paths")
 _ON_NODES: Final = _warned("a volume is stored on the disk of its node, and starts empty")
-_NO_QUOTA: Final = _warned("the owner of each device sets its limits")
+_NO_QUOTA: Final = _warned("resource limits are set by each node's owner")
 _RBAC: Final = "rbac.authorization.k8s.io"
 
 KINDS: Final[Mapping[str, KindRow]] = {
@@ -66,23 +66,37 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "ResourceQuota": KindRow("", _NO_QUOTA),
     "LimitRange": KindRow("", _NO_QUOTA),
     "HorizontalPodAutoscaler": KindRow(
-        "autoscaling", _warned("the number of replicas changes only by  stratoswarm scale")
+        "autoscaling",
+        _warned("autoscaling is not supported; change the number of replicas with  stratoswarm scale"),
     ),
     "PodDisruptionBudget": KindRow(
-        "policy", _warned("only the strategy of a workload limits what is missing")
+        "policy", _warned("only a workload's update strategy limits how many pods are unavailable")
     ),
-    "PriorityClass": KindRow("scheduling.k8s.io", _warned("use  priority  of a deploy file")),
+    "PriorityClass": KindRow(
+        "scheduling.k8s.io", _warned("use the  priority  field of a deploy file instead")
+    ),
     "NetworkPolicy": KindRow(
         "networking.k8s.io",
-        _warned("pods reach the Services of all namespaces, and all that their node reaches"),
+        _warned(
+            "network policies are not enforced: pods can reach the Services of all namespaces, and "
+            "everything that their node can reach"
+        ),
     ),
     "Ingress": KindRow("networking.k8s.io", _kept("`domains` of the pods behind its Services")),
-    "IngressClass": KindRow("networking.k8s.io", _warned("the proxy of the cluster serves every Ingress")),
+    "IngressClass": KindRow(
+        "networking.k8s.io", _warned("the cluster's proxy serves every Ingress, whatever its class")
+    ),
     "Gateway": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
     "HTTPRoute": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
-    "Endpoints": KindRow("", _refused("a name leads to pods only: use  hostAliases  for an address")),
+    "Endpoints": KindRow(
+        "", _refused("a Service can route only to pods: use  hostAliases  to give an external address a name")
+    ),
     "CustomResourceDefinition": KindRow(
-        "apiextensions.k8s.io", _refused("no operator runs here: deploy the workloads that it would make")
+        "apiextensions.k8s.io",
+        _refused(
+            "custom resources and operators are not supported: deploy the workloads that the operator would "
+            "create"
+        ),
     ),
 }
 
@@ -90,8 +104,8 @@ TOP: Final[Mapping[str, Row]] = _silent("apiVersion kind metadata spec status")
 
 #: Other fields of ``metadata`` are taken.
 METADATA: Final[Mapping[str, Row]] = {
-    "finalizers": _warned("an object is deleted at once"),
-    "ownerReferences": _warned("an object stays when its owner is deleted: delete both"),
+    "finalizers": _warned("objects are deleted immediately, without waiting for finalizers"),
+    "ownerReferences": _warned("an object is not deleted with its owner: delete both"),
 }
 
 _REPLICATED: Final[Mapping[str, Row]] = {
@@ -100,8 +114,8 @@ _REPLICATED: Final[Mapping[str, Row]] = {
     **_silent("selector template revisionHistoryLimit"),
 }
 _STRATEGY: Final = _kept(
-    "`update`: `maxUnavailable` and `Recreate` count, and a failed update pauses; `partition` and `maxSurge`"
-    " are warned of"
+    "`update`: `maxUnavailable` and `Recreate` apply, and a failed update pauses; `partition` and "
+    "`maxSurge` get a warning"
 )
 JOB: Final[Mapping[str, Row]] = {
     "completions": _kept("`count`"),
@@ -109,15 +123,15 @@ JOB: Final[Mapping[str, Row]] = {
     "backoffLimit": _kept("`retries`, for each task"),
     "backoffLimitPerIndex": _kept("`retries`, for each task"),
     "activeDeadlineSeconds": _kept(
-        "`deadline`, for each try of each task; a warning says if the Job can take longer"
+        "`deadline`, for each attempt of each task; you get a warning if the Job can take longer"
     ),
     "suspend": _kept("nothing runs"),
     "completionMode": _kept("a task finds its number in `$SWARM_INDEX`"),
     **dict.fromkeys(
         ("podFailurePolicy", "successPolicy", "maxFailedIndexes"),
-        _warned("a batch succeeds when all its tasks do"),
+        _warned("a Job succeeds only when all its tasks succeed"),
     ),
-    "ttlSecondsAfterFinished": _warned("a Job that has ended stays for a week, or until you delete it"),
+    "ttlSecondsAfterFinished": _warned("a finished Job is kept for a week, or until you delete it"),
     "managedBy": _warned("the cluster runs each Job itself", "kubernetes.io/job-controller"),
     **_silent("selector manualSelector template podReplacementPolicy"),
 }
@@ -135,10 +149,15 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         **_REPLICATED,
         "updateStrategy": _STRATEGY,
         "volumeClaimTemplates": _kept("`volumes`: each replica has its own"),
-        "serviceName": _kept("each replica is found as `NAME-0.SERVICE` too, by any of its Services"),
-        "ordinals": _warned("the cluster numbers the replicas"),
-        "podManagementPolicy": _kept("pods start at once, as with `Parallel`; else several get a warning"),
-        "persistentVolumeClaimRetentionPolicy": _warned("data stays until  stratoswarm volume rm", "Retain"),
+        "serviceName": _kept("each replica also resolves as `NAME-0.SERVICE`, for any of its Services"),
+        "ordinals": _warned("replicas are always numbered from 0"),
+        "podManagementPolicy": _kept(
+            "pods start at once, as with `Parallel`; another policy gets a warning if there are several "
+            "replicas"
+        ),
+        "persistentVolumeClaimRetentionPolicy": _warned(
+            "data is kept until you run  stratoswarm volume rm", "Retain"
+        ),
     },
     "DaemonSet": {
         "minReadySeconds": _REPLICATED["minReadySeconds"],
@@ -151,15 +170,20 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         "timeZone": _kept("`timezone`"),
         "concurrencyPolicy": _kept("runs never overlap; `Replace` is refused"),
         "suspend": JOB["suspend"],
-        "startingDeadlineSeconds": _warned("a run that was missed begins up to a day late"),
+        "startingDeadlineSeconds": _warned("a missed run starts up to a day late"),
         **_silent("jobTemplate successfulJobsHistoryLimit failedJobsHistoryLimit"),
     },
 }
 
-_ALONE: Final = _refused("a container sees only itself: leave it out")
-SPREAD: Final = "replicas spread over the nodes, and share one where they must; nodeSelector chooses nodes"
+_ALONE: Final = _refused(
+    "containers cannot share process or IPC namespaces with each other or the host: remove this field"
+)
+SPREAD: Final = (
+    "replicas are spread over the nodes automatically, and share a node only when necessary; to choose "
+    "nodes, use nodeSelector"
+)
 POD: Final[Mapping[str, Row]] = {
-    "containers": _kept("a workload each: `NAME`, and its sidecars `NAME-CONTAINER`"),
+    "containers": _kept("one workload per container: `NAME`, and its sidecars `NAME-CONTAINER`"),
     "initContainers": _kept(
         "`before`, at each start of the first container; with `restartPolicy: Always` a sidecar"
     ),
@@ -170,44 +194,52 @@ POD: Final[Mapping[str, Row]] = {
     "terminationGracePeriodSeconds": _kept("`stop_grace`"),
     "nodeSelector": _kept("`constraints` on labels, the architecture and the name of a node"),
     "nodeName": _kept("a constraint"),
-    "affinity": _kept("`constraints`, where one term of `nodeAffinity` is required; else a warning"),
+    "affinity": _kept("`constraints`, if `nodeAffinity` has exactly one required term; otherwise a warning"),
     "hostname": _kept("`container.hostname`; without it, and in a StatefulSet, the name of the pod"),
     "hostAliases": _kept("`container.hosts`"),
-    "hostNetwork": _kept("`network: host`, if the device's owner allows it"),
+    "hostNetwork": _kept("`network: host`, if the node's owner allows it"),
     "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process; else a warning"),
     "imagePullSecrets": _warned(
-        "the cluster has one login a registry:  stratoswarm secret set registry/HOST"
+        "the cluster stores one login per registry; to set it, run  stratoswarm secret set registry/HOST"
     ),
     "serviceAccountName": _NO_API,
     "priorityClassName": KINDS["PriorityClass"].row,
     "topologySpreadConstraints": _kept("`spread_by`, by each `topologyKey`; `DoNotSchedule` gets a warning"),
-    "dnsConfig": _warned("containers ask the name servers of their node"),
-    "subdomain": _kept("a pod is found as `HOSTNAME.SERVICE` by each of its headless Services"),
-    "resources": _warned("each container has limits of its own"),
+    "dnsConfig": _warned("containers use the DNS servers of their node"),
+    "subdomain": _kept("a pod resolves as `HOSTNAME.SERVICE` for each of its headless Services"),
+    "resources": _warned("limits apply per container, not per pod"),
     "shareProcessNamespace": _ALONE,
     "hostPID": _ALONE,
     "hostIPC": _ALONE,
-    "ephemeralContainers": _refused("use  kubectl exec"),
-    "resourceClaims": _refused("ask for  nvidia.com/gpu  in the limits, or for  devices  in a deploy file"),
+    "ephemeralContainers": _refused("ephemeral containers are not supported: use  kubectl exec"),
+    "resourceClaims": _refused(
+        "resource claims are not supported: set  nvidia.com/gpu  in the limits, or  devices  in a deploy file"
+    ),
     "serviceAccount": _NO_API,
     "automountServiceAccountToken": _NO_API,
     "enableServiceLinks": _kept(
         "`NAME_SERVICE_HOST`, `NAME_SERVICE_PORT` and `..._PORT_NAME`, but no `NAME_PORT`"
     ),
-    "dnsPolicy": _warned("containers ask the name servers of their node", "ClusterFirst", "Default"),
-    "hostUsers": _kept("the engine of the node decides; `false` gets a warning"),
-    "os": _warned("nodes run containers of Linux", "linux"),
-    "overhead": _warned("each container has limits of its own"),
+    "dnsPolicy": _warned("containers use the DNS servers of their node", "ClusterFirst", "Default"),
+    "hostUsers": _kept("the node's container engine decides; `false` gets a warning"),
+    "os": _warned("only Linux containers are supported", "linux"),
+    "overhead": _warned("limits apply per container, not per pod"),
     "priority": KINDS["PriorityClass"].row._replace(holds=("0",)),
-    "readinessGates": _warned("a pod is ready by its probes alone"),
-    "schedulerName": _warned("the cluster places each pod itself", "default-scheduler"),
-    "schedulingGates": _warned("the pod starts at once; replicas: 0  or  suspend  lets a workload wait"),
-    "setHostnameAsFQDN": _warned("the host name has no domain"),
+    "readinessGates": _warned("only a pod's probes decide whether it is ready"),
+    "schedulerName": _warned("the cluster always uses its own scheduler", "default-scheduler"),
+    "schedulingGates": _warned(
+        "the pod starts immediately; to hold a workload back, use  replicas: 0  or  suspend"
+    ),
+    "setHostnameAsFQDN": _warned("the host name never includes a domain"),
     "tolerations": _kept("nodes have no taints; `tolerationSeconds` gets a warning"),
     **_silent("preemptionPolicy"),
 }
 
-_NO_MESSAGE: Final = _warned("kubectl logs  shows how a container ended", "/dev/termination-log", "File")
+_NO_MESSAGE: Final = _warned(
+    "termination messages are not supported; to see why a container exited, use  kubectl logs",
+    "/dev/termination-log",
+    "File",
+)
 CONTAINER: Final[Mapping[str, Row]] = {
     "image": _kept("`image`"),
     "command": _kept("`container.entrypoint`; `$(NAME)` is replaced"),
@@ -215,7 +247,7 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "workingDir": _kept("`container.directory`"),
     "stdin": _kept("`container.stdin`"),
     "tty": _kept("`container.stdin`, without a terminal"),
-    "stdinOnce": _kept("the input is closed from the start"),
+    "stdinOnce": _kept("standard input is closed from the start"),
     "env": _kept(
         "`env`: values, keys of ConfigMaps and Secrets, limits, the pod's names and labels, its node's name."
         " The name of one of several replicas is only in `$HOSTNAME`"
@@ -228,14 +260,14 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "startupProbe": _kept("`health.start`"),
     "volumeMounts": _kept("see below"),
     "securityContext": _kept("see below"),
-    "lifecycle": _warned("no command runs after a start or before an end"),
-    "volumeDevices": _refused("ask for  devices  in a deploy file"),
+    "lifecycle": _warned("postStart and preStop hooks are not run"),
+    "volumeDevices": _refused("block volumes are not supported: use  devices  in a deploy file"),
     "imagePullPolicy": _warned(
-        "a node pulls an image if it lacks it;  stratoswarm deploy --pull  asks for a newer one",
+        "a node pulls an image only if it is missing; to pull a newer image, run  stratoswarm deploy --pull",
         "IfNotPresent",
     ),
-    "resizePolicy": _warned("the cluster decides whether other limits need a new pod"),
-    "restartPolicy": _warned("a container restarts as its pod says", "Always"),
+    "resizePolicy": _warned("the cluster decides whether changed limits require a new pod"),
+    "restartPolicy": _warned("the pod's restartPolicy applies to all its containers", "Always"),
     "terminationMessagePath": _NO_MESSAGE,
     "terminationMessagePolicy": _NO_MESSAGE,
     **_silent("name"),
@@ -243,14 +275,14 @@ CONTAINER: Final[Mapping[str, Row]] = {
 
 PROBE: Final[Mapping[str, Row]] = {
     "initialDelaySeconds": _kept(
-        "failures do not count for so long, but a success does: readiness gets a warning"
+        "failures are ignored during this delay, but a success counts; a readiness probe gets a warning"
     ),
-    "successThreshold": _warned("one success is enough", "1"),
+    "successThreshold": _warned("one successful probe is always enough", "1"),
     "terminationGracePeriodSeconds": _warned("the pod's value applies"),
     **_silent("exec httpGet tcpSocket grpc periodSeconds timeoutSeconds failureThreshold"),
 }
 
-_OF_ENGINE: Final = _warned("the defaults of the node's engine hold", "RuntimeDefault", "Default")
+_OF_ENGINE: Final = _warned("the defaults of the node's container engine apply", "RuntimeDefault", "Default")
 SECURITY: Final[Mapping[str, Row]] = {
     "runAsUser": _kept("`user`; root needs a node whose owner allows it"),
     "runAsGroup": _kept("the group of `user`"),
@@ -261,19 +293,27 @@ SECURITY: Final[Mapping[str, Row]] = {
         " root lacks here are refused. `drop` is `container.cap_drop`"
     ),
     "sysctls": _kept("`container.sysctls`"),
-    "privileged": _refused("no container gets all of a device: mount single devices of /dev by hostPath"),
-    "supplementalGroups": _warned("a container has one group, and those of its devices"),
-    "windowsOptions": _refused("nodes run containers of Linux"),
+    "privileged": _refused(
+        "privileged containers are not supported: mount individual devices from /dev with hostPath"
+    ),
+    "supplementalGroups": _warned(
+        "a container has only its primary group, and the groups that own its devices"
+    ),
+    "windowsOptions": _refused("only Linux containers are supported"),
     "fsGroup": _kept("volumes belong to the container's user; a warning, unless it is the `runAsGroup`"),
-    "allowPrivilegeEscalation": _warned("no program gains rights, so sudo and setuid files do not work"),
+    "allowPrivilegeEscalation": _warned(
+        "programs can never gain privileges, so sudo and setuid files do not work"
+    ),
     **dict.fromkeys(("appArmorProfile", "procMount", "seLinuxOptions", "seccompProfile"), _OF_ENGINE),
-    "supplementalGroupsPolicy": _warned("a user may have the groups that its image gives it", "Merge"),
+    "supplementalGroupsPolicy": _warned(
+        "the user may also have the groups that the image defines for it", "Merge"
+    ),
     **_silent("fsGroupChangePolicy seLinuxChangePolicy"),
 }
 
 MOUNT: Final[Mapping[str, Row]] = {
-    "subPathExpr": _refused("write the folder as  subPath"),
-    "mountPropagation": _warned("a container sees no later mounts", "None"),
+    "subPathExpr": _refused("subPathExpr is not supported: write the folder as  subPath"),
+    "mountPropagation": _warned("a container does not see mounts that are added after it starts", "None"),
     **_silent("name mountPath readOnly recursiveReadOnly subPath"),
 }
 
@@ -286,15 +326,19 @@ VOLUMES: Final[Mapping[str, Row]] = {
     "persistentVolumeClaim": _kept("a volume with the claim's size; several replicas cannot share it"),
     "ephemeral": _kept("a volume for each replica"),
     "emptyDir": _kept("`scratch` on disk, up to its `sizeLimit` or 10 GB; a volume if containers share it"),
-    "hostPath": _kept("`devices` for a path below `/dev`; the time zone is left out; all else is refused"),
+    "hostPath": _kept(
+        "`devices` for a path under `/dev`; time zone files are ignored; all other paths are refused"
+    ),
 }
-OTHER_VOLUME: Final = _refused("a volume is stored on the disk of its node: use a persistentVolumeClaim")
+OTHER_VOLUME: Final = _refused(
+    "this volume type is not supported: use a persistentVolumeClaim, which is stored on the node's disk"
+)
 
 INGRESS: Final[Mapping[str, Row]] = {
     "rules": _kept("a domain for each `host` and `path`; a rule without `host` gets a warning"),
-    "defaultBackend": _kept("serves `/` of its hosts, where no rule does"),
+    "defaultBackend": _kept("serves `/` for the hosts of the Ingress, unless a rule does"),
     "tls": _kept("`certificate` and `key` of its `hosts`, while that Secret exists"),
-    "backend": _refused("this field is of v1beta1: write  defaultBackend"),
+    "backend": _refused("this field belongs to v1beta1: use  defaultBackend"),
     **_silent("ingressClassName"),
 }
 INGRESS_RULE: Final[Mapping[str, Row]] = _silent("host http")
@@ -302,38 +346,43 @@ INGRESS_HTTP: Final[Mapping[str, Row]] = _silent("paths")
 INGRESS_PATH: Final[Mapping[str, Row]] = _silent("path pathType backend")
 INGRESS_TLS: Final[Mapping[str, Row]] = _silent("hosts secretName")
 INGRESS_BACKEND: Final[Mapping[str, Row]] = {
-    "service": _kept("the `targetPort` of each pod that it selects, and that runs all the time"),
-    "resource": _warned("a domain leads to pods only"),
+    "service": _kept("the `targetPort` of each long-running pod that the Service selects"),
+    "resource": _warned("a domain can route only to pods"),
     **dict.fromkeys(
         ("serviceName", "servicePort"),
-        _refused("this field is of v1beta1: write  service.name  and  service.port.number"),
+        _refused("this field belongs to v1beta1: use  service.name  and  service.port.number"),
     ),
 }
 
 SERVICE: Final[Mapping[str, Row]] = {
     "selector": _kept("the workloads that get its names and ports"),
     "type": _kept("`LoadBalancer` publishes each `port` at the coordinator, `NodePort` each `nodePort`"),
-    "ports": _kept("`port` leads to the `targetPort` of a ready pod"),
+    "ports": _kept("`port` forwards to the `targetPort` of a ready pod"),
     "externalName": _kept(
-        "its name has the IPv4 address that the node finds for this host, or is that Service"
+        "the Service's name resolves to this host's IPv4 address, or to the Service with that name"
     ),
-    "externalIPs": _warned("ports open at the coordinator, with type LoadBalancer"),
-    "loadBalancerIP": _warned("ports open at the addresses of the coordinator"),
-    "loadBalancerSourceRanges": _refused("a published port is open to all: limit it by a firewall"),
+    "externalIPs": _warned("to open ports on the coordinator, use type LoadBalancer"),
+    "loadBalancerIP": _warned("ports always open on the coordinator's addresses"),
+    "loadBalancerSourceRanges": _refused(
+        "a published port accepts connections from any address: restrict it with a firewall"
+    ),
     "clusterIP": _kept(
-        "answers pods; your own may be of `10.96.0.0/12` or `10.43.0.0/16`, else it gets a warning"
+        "reachable from pods; an address that you set must be in `10.96.0.0/12` or `10.43.0.0/16`, or it "
+        "gets a warning"
     ),
     "externalTrafficPolicy": _warned(
-        "a program sees its clients' addresses where the node allows  ports", "Cluster"
+        "a program sees its clients' real addresses only if its node has the  ports  permission", "Cluster"
     ),
-    "internalTrafficPolicy": _warned("pods of the same node come first, and then all others", "Cluster"),
-    "healthCheckNodePort": _warned("no port tells the health of a Service"),
+    "internalTrafficPolicy": _warned(
+        "connections prefer pods on the same node, but can go to any pod", "Cluster"
+    ),
+    "healthCheckNodePort": _warned("Services have no health check port"),
     **dict.fromkeys(
         ("ipFamilies", "ipFamilyPolicy"),
         _warned("pods have only IPv4", "IPv4", "SingleStack", "PreferDualStack"),
     ),
-    "loadBalancerClass": _warned("ports open at the addresses of the coordinator"),
-    "sessionAffinity": _warned("each connection may lead to another pod", "None"),
+    "loadBalancerClass": _warned("ports always open on the coordinator's addresses"),
+    "sessionAffinity": _warned("each connection may go to a different pod", "None"),
     "publishNotReadyAddresses": _kept("pods get connections before they are ready"),
     **_silent("allocateLoadBalancerNodePorts clusterIPs sessionAffinityConfig trafficDistribution"),
 }

@@ -108,7 +108,7 @@ def downward(draft: Draft, source: Part) -> str | None:
     if reference := source.at("resourceFieldRef"):
         own = draft.container.at("name").text()
         if reference.at("containerName").text(own) != own:
-            reference.at("containerName").warn(f"is left out: the value comes from the container {own[:63]}")
+            reference.at("containerName").warn(f"is ignored: the value comes from the container {own[:63]}")
         group, _, name = reference.at("resource").required().text().partition(".")
         amount = draft.container.at("resources", group, name) or draft.container.at(
             "resources", "limits", name
@@ -118,7 +118,7 @@ def downward(draft: Draft, source: Part) -> str | None:
             return None
         return str(math.ceil(amount.quantity() / (reference.at("divisor").quantity() or 1)))
     if not source.at("fieldRef"):
-        source.refuse("it may have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
+        source.refuse("the value must have configMapKeyRef, secretKeyRef, fieldRef or resourceFieldRef")
         return None
     text = _field_ref(draft, source.at("fieldRef", "fieldPath").required())
     draft.sources.namespace.budget.spend(values=(text or "").count("\n"), size=len(text or ""))
@@ -135,16 +135,23 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
         entries = sorted(metadata.at(name.removeprefix("metadata.")).labels().items())
         return "\n".join(f'{key}="{value}"' for key, value in entries if key != LAST_APPLIED)
     if name == "metadata.name" and pod.key.kind == "StatefulSet" and pod.replicas > 1:
-        path.refuse("all replicas have the same variables: let the program read $HOSTNAME", "fieldRef")
+        path.refuse(
+            "all replicas get the same variables, so the pod name is not available: read $HOSTNAME in the "
+            "program instead",
+            "fieldRef",
+        )
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(f"is {pod.own_name} in all pods, without a number; $HOSTNAME has the name of each")
+        path.warn(f"is {pod.own_name} in all pods, without a number; $HOSTNAME contains each pod's own name")
     if (
         name in {"status.podIP", "status.podIPs"}
         and not is_left_out
         and not (pod.is_process or pod.spec.at("hostNetwork").flag())
     ):
-        path.warn(f"is {_ANY_ADDRESS}: a program can listen there, but has to tell other pods its $HOSTNAME")
+        path.warn(
+            f"is {_ANY_ADDRESS}: a program can listen on that address, but must give other pods its "
+            "$HOSTNAME instead"
+        )
         return _ANY_ADDRESS
     known = {
         "metadata.name": pod.own_name,
@@ -152,7 +159,11 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
         "spec.serviceAccountName": pod.spec.at("serviceAccountName").text("default"),
     }
     if name and name not in known:
-        advice = "let the program read $SWARM_NODE_NAME" if name == "spec.nodeName" else "write a value"
+        advice = (
+            "read $SWARM_NODE_NAME in the program instead"
+            if name == "spec.nodeName"
+            else "set a literal value instead"
+        )
         path.refuse(f"{name[:63]} is not known before a replica starts: {advice}", "fieldRef")
     return known.get(name)
 
@@ -160,7 +171,7 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
 def _expanded(draft: Draft, word: Part, variables: dict[str, _Variable]) -> str:
     """Return a text with values in place of ``$(NAME)``; unknown names stay, and ``$$`` is ``$``."""
     if word.text() == HIDDEN:
-        word.refuse(f"{HIDDEN} stands for a value that was not shown: write the value")
+        word.refuse(f"{HIDDEN} is a placeholder for a hidden value: replace it with the real value")
 
     def value(match: re.Match[str]) -> str:
         variable = variables.get(match[1] or "") or _of_service(draft, match[1], word)
@@ -188,7 +199,7 @@ def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | Non
     if name not in namespace.variables or namespace.is_as_before(draft.pod):
         return None
     if not draft.pod.has_service_links:
-        origin.warn(f"$({name}) stays as it is written, since enableServiceLinks is false")
+        origin.warn(f"$({name}) is not expanded, because enableServiceLinks is false")
         return None
     text, key = namespace.variables[name]
     draft.sources.uses.add(key)
@@ -201,7 +212,9 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     is_updated = namespace.has_addresses
     for match in () if is_updated else _SERVICE.finditer(text):
         if match[1] != namespace.name:
-            origin.warn(f"{match[0]} is not found until the coordinator and all agents run 0.3.0 or newer")
+            origin.warn(
+                f"{match[0]} does not resolve until the coordinator and all agents run 0.3.0 or newer"
+            )
     for service in namespace.services:
         if service.key.name not in text or not service.is_named_in(text):
             continue
@@ -209,15 +222,16 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
         if reason := namespace.why_not_found(service):
             if service.type not in {"ClusterIP", "ExternalName"} and not service.selects(pod):
                 origin.warn(
-                    f"the name {service.key.name} is not found: {reason}", namespace.topic_of(service)
+                    f"the name {service.key.name} does not resolve: {reason}", namespace.topic_of(service)
                 )
         elif namespace.has_engine_name(service, pod):
             pods = namespace.selected(service)
             text = service.redirected(text, pods[0]) if any(map(namespace.is_together, pods)) else text
         elif pod.is_process and is_updated:
             origin.warn(
-                f"a process finds {service.key.name} in a variable $SWARM_SERVICE_..., not by its name"
+                f"a process cannot resolve the name {service.key.name}: use the variable $SWARM_SERVICE_... "
+                "instead"
             )
         elif pod.spec.at("hostNetwork").flag() or not is_updated:
-            origin.warn(f"the name {service.key.name} is not found: {pod.key} {pod.why_apart or SPREAD}")
+            origin.warn(f"the name {service.key.name} does not resolve: {pod.key} {pod.why_apart or SPREAD}")
     return text

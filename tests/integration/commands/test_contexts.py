@@ -156,7 +156,10 @@ def test_a_context_is_chosen_by_what_was_typed_then_by_variables(cluster: World,
     assert "choose one of these: local, stratoswarm" in ana.run("ps", "--context", "x\x1b[2J").stderr.decode()
     token = ana.home / ".config/stratoswarm/contexts/stratoswarm/token"
     token.chmod(0o644)
-    assert "other users of this machine can use" in ana.run("ps", "--context", "stratoswarm").stderr.decode()
+    assert (
+        "other users of this machine have access to"
+        in ana.run("ps", "--context", "stratoswarm").stderr.decode()
+    )
     ana.ok("context", "rm", "stratoswarm")
     assert not token.parent.exists()
 

@@ -76,7 +76,7 @@ def test_the_login_is_the_users_own_lasts_through_changes_and_ends_as_its_line_s
     assert {path.stat().st_uid for path in server.home.rglob("*")} == {UID}
     assert server.typed("users", "ls", "-o", "name").split() == [person]
 
-    assert "only on its own machine" in server.typed("cluster", "status")
+    assert "only on the coordinator's machine" in server.typed("cluster", "status")
     assert "SWL-709" in server.typed("users", "invite", "ben", "--role", "viewer")
     listening = subprocess.check_output(server.host.command(["ss", "-Hltn", "sport = 7947"]), text=True)
     assert listening.split()[3::5] == ["127.0.0.1:7947"]

@@ -36,7 +36,7 @@ def admin(cluster: World, *words: str | bytes, **given: object) -> subprocess.Co
 
 def run(words: Sequence[str | bytes], **given: object) -> subprocess.CompletedProcess[str]:
     asked: dict[str, object] = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **given}
-    return subprocess.run(words, text=True, errors="replace", timeout=30, check=False, **asked)  # type: ignore[call-overload]
+    return subprocess.run(words, text=True, errors=("replace"), timeout=30, check=False, **asked)  # type: ignore[call-overload]
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_what_never_ran_is_shown_without_a_code_and_with_its_reason(cluster: Wor
     assert (done.returncode, "error SWL-512" in done.stderr) == (1, True)
     assert cluster.workload("never")["exit_code"] is None
     shown = cluster.stratoswarm_ok("inspect", "never")
-    assert "exit:     none, it failed to start\n" in shown
+    assert "exit:     none, the workload failed to start\n" in shown
     assert "SWL-501: the command /no/such does not exist" in shown
 
 

@@ -66,11 +66,13 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
     world.wait_state("pi", "ready")
     with shell_image("VOLUME /declared") as image:
         file.write_text(PROJECT.format(image=image, then="exec sleep 600"))
-        assert "has no containers of a project" in world.stratoswarm("deploy", str(folder), "--adopt").stderr
+        assert (
+            "has no containers for the project" in world.stratoswarm("deploy", str(folder), "--adopt").stderr
+        )
         compose("up", "-d")
         try:
             eventually(lambda: "70" in compose("logs"), "the project writing")
-            assert "begins without it" in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
+            assert "starts without that data" in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
             file.write_text(PROJECT.format(image=image, then="exit 3"))
             failed = world.stratoswarm("deploy", str(folder), "--adopt")
             assert (failed.returncode, "Compose runs my-shop" in failed.stderr) == (1, True), failed.stderr
@@ -162,7 +164,7 @@ def test_an_image_that_was_built_by_hand_is_not_pinned_or_exchanged_in_silence(
         done = world.stratoswarm("deploy", folder, "--adopt")
         runs(world, "two")
         shown = world.stratoswarm_ok("inspect", "web")
-        assert "registry was asked" not in shown
+        assert "last checked for updates" not in shown
         is_pinned = "pulled" in world.workload("web")["spec"]
         assert ("are pinned" in done.stderr, "pinned as of" in shown) == (is_pinned, is_pinned)
 

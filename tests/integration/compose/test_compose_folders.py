@@ -123,7 +123,7 @@ services:
     for more in ("--detach", "--dry-run"):
         refused = home.stratoswarm(*deploy, more)
         assert refused.returncode == 2
-        assert f"Run  swarmlet share {films}:ro  on the node that has it" in refused.stderr
+        assert f"Run  swarmlet share {films}:ro  on the node that has the folder" in refused.stderr
     assert not home.ask("/v1/workloads")["items"]
 
     home.device("pi-2", token=home.token("--allow", "docker"), SWARM_FOLDERS=f"films={films}:ro")

@@ -106,7 +106,7 @@ services:
         )
         tried = world.stratoswarm("deploy", str(tmp_path / "radio.yaml"), "--dry-run")
         assert (tried.returncode, "does not share /dev/ttyS9" in tried.stdout) == (6, True)
-        assert "is not shared by any node:  --without devices  leaves it out" in tried.stderr
+        assert "is not shared by any node:  --without devices  deploys without the device" in tried.stderr
         world.stratoswarm_ok("deploy", str(tmp_path / "radio.yaml"), "--dry-run", "--without", "devices")
         world.stratoswarm_ok("stop", "radio")
 
@@ -153,11 +153,11 @@ services:
 
         (folder / "new").write_text("what no instruction copies changes nothing")
         assert (
-            "a changed image makes it an update"
+            "the service is updated if the image changes"
             in home.stratoswarm("deploy", str(folder), "--dry-run").stderr
         )
         again = home.stratoswarm("deploy", str(folder))
-        assert (again.stdout.count("unchanged"), "is in the cluster already" in again.stderr) == (2, True)
+        assert (again.stdout.count("unchanged"), "is already in the cluster" in again.stderr) == (2, True)
 
         text = (folder / "compose.yaml").read_text()
         (folder / "compose.yaml").write_text(text.replace("first", "second"))
@@ -200,7 +200,7 @@ services:
     )
     assert image["platforms"] == ["linux/amd64", "linux/arm64"], done.stderr
     again = world.stratoswarm("deploy", str(folder), "--detach")
-    assert "is in the cluster already" in again.stderr, again.stderr
+    assert "is already in the cluster" in again.stderr, again.stderr
 
 
 def test_a_service_without_restart_fails_once_and_returns_after_an_interruption(

@@ -123,7 +123,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     assert on_node(home, "share").stdout == listed
 
     assert on_node(home, "unshare", "config").returncode == 0
-    assert "which no node shares now" in home.stratoswarm("deploy", tv).stderr
+    assert "but no node shares that folder now" in home.stratoswarm("deploy", tv).stderr
     assert on_node(home, "share", f"config={tmp_path}/srv/music/config").returncode == 0
     home.stratoswarm("restart", "tv", "--detach")
     why = f"and not {tmp_path}/srv/tv/config"
@@ -148,10 +148,14 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
     appended("one", "a")
     (home.directory / "r/data").mkdir()
     assert "earlier release" not in home.stratoswarm("deploy", app("one", "./data")).stderr
-    assert "volume data would be missing" in home.stratoswarm("deploy", app("one", moved)).stderr
+    assert (
+        "lose access to its data in the volume data" in home.stratoswarm("deploy", app("one", moved)).stderr
+    )
     assert on_node(home, "share", str(moved)).returncode == 0
     refused = home.stratoswarm("deploy", app("one", moved))
-    assert (refused.returncode, "would hide the volume data" in refused.stderr) == (2, True), refused.stderr
+    assert (refused.returncode, "would hide the data in the volume data" in refused.stderr) == (2, True), (
+        refused.stderr
+    )
     home.stratoswarm_ok("deploy", app("one", moved), "--use-shared")
     assert appended("one", "b") == "a b\n"
     assert f"wrote to the folder {moved}" in home.stratoswarm("update", "revert", "one").stderr
@@ -166,7 +170,7 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
     without.write_text(without.read_text().replace(f"'{renamed}:/data'", ""))
     home.stratoswarm_ok("deploy", str(without))
     assert on_node(home, "share", str(renamed)).returncode == 0
-    assert "would hide the volume" in home.stratoswarm("deploy", app("old", renamed)).stderr
+    assert "would hide the data in the volume" in home.stratoswarm("deploy", app("old", renamed)).stderr
     home.stratoswarm_ok("deploy", app("new", renamed), "--use-shared")
     appended("new", "b")
     assert "keeps its volume" not in home.stratoswarm("deploy", app("new", renamed), "--prune").stderr
@@ -203,9 +207,9 @@ def test_after_an_edit_no_path_gets_the_data_of_one_that_looks_alike(home: Home,
     deploy(*first)
     home.stratoswarm_ok("exec", "web", "--", "touch", "/a/A", "/b/B", "/c/C")
     assert "unchanged" in deploy(*first).stdout
-    assert "would be missing" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
+    assert "would not see the files" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
     said = deploy("/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g").stderr
-    assert re.findall(r"gets the data that web had at (/\w)", said) == ["/c", "/d"], said
+    assert re.findall(r"now holds the data that web previously had at (/\w)", said) == ["/c", "/d"], said
     assert home.stratoswarm_ok("exec", "web", "--", "find", "/e", "/f", "-type", "f") == "/f/C\n"
 
 
@@ -244,12 +248,12 @@ def test_a_wider_or_narrower_mount_hides_no_data(srv: Path, home: Home, image: s
     assert on_node(home, "share", str(state)).returncode == 0
     (state / "db").write_text("old")
     file, own = f"{state}/db:/state/db", "./conf/a:/conf/a"
-    assert "does not reach the shared folder" in deploy(f"{media}/tv:/data/tv", file, own)
+    assert "app's changes do not reach the host folder" in deploy(f"{media}/tv:/data/tv", file, own)
     home.stratoswarm_ok("exec", "arr", "--", "sh", "-c", "echo film > /data/tv/x; echo new > /state/db")
     assert "stays in the volume conf-a" in deploy(f"{media}/tv:/data/tv", file, "./conf:/c", "--dry-run")
     assert on_node(home, "share", str(media), f"{media}/tv/kids").returncode == 0
     for mount in (f"{media}:/data", f"{media}:/all", f"{media}/tv/kids:/data/tv/kids"):
-        assert "which the app has at /data/tv now" in deploy(mount, file, own, "--use-shared", code=2)
+        assert "which is now mounted at /data/tv." in deploy(mount, file, own, "--use-shared", code=2)
     assert on_node(home, "share", f"{media}/tv").returncode == 0
     deploy(f"{media}/tv:/data/tv", file, own, "--use-shared")
     wide = f"{media}:/data", f"{state}:/state", own

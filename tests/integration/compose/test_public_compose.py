@@ -99,7 +99,9 @@ class Owner:
 
     def follow(self, answer: str, *, needs_device: bool) -> None:
         """Take the first way that an answer names, or else all of its steps."""
-        if way := re.search(r"next: to give it this access.* swarmlet privileged on .*?(  Or:|$)", answer):
+        if way := re.search(
+            r"next: to give the app this access.* swarmlet privileged on .*?(  Or:|$)", answer
+        ):
             self._on_node("privileged", "on")
             self._options = ["--privileged"]
             self.without = [key for keys in re.findall(r"--without (\S+)", way[0]) for key in keys.split(",")]
@@ -108,7 +110,7 @@ class Owner:
         for command in sorted(set(re.findall(r"stratoswarm (nodes grant \S+ --allow [\w,-]+)", answer))):
             self._world.stratoswarm_ok(*command.split())
             self.steps.append(command)
-        keys = re.findall(r"--without (\S+)  (?:leaves out what|once)", answer)
+        keys = re.findall(r"--without (\S+)  (?:deploys without the refused|once)", answer)
         if needs_device and (setting := re.search(r"add (\S+) to SWARM_DEVICES", answer)):
             self._up(SWARM_DEVICES=setting[1])
             self.steps.append(setting[0])
@@ -156,7 +158,7 @@ def test_a_published_file_is_not_broken_in_silence(
             owner.follow(first.stderr, needs_device="device" in needs)
             done = owner.deploy()
         if not done.returncode:
-            replaced = re.findall(r"services\.(\S+) is left out, with its ports", done.stderr)
+            replaced = re.findall(r"services\.(\S+) is not deployed, and its ports", done.stderr)
             services = {
                 name: one for name, one in services.items() if name not in {*owner.without, *replaced}
             }

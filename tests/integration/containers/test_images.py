@@ -65,8 +65,8 @@ def test_a_changed_image_is_pushed_with_its_changed_layer_only(
         one_more_layer(engine, base, name, "second")
         second = world.stratoswarm("image", "push", f"docker.io/library/{name}:latest")
         assert (second.returncode, second.stderr.count("  sent\n")) == (0, 1), second.stderr
-        assert second.stderr.count("  there already\n") == 1
-        assert "web still runs the image that had this name before" in second.stderr
+        assert second.stderr.count("  already exists\n") == 1
+        assert "web still runs the previous image with this name" in second.stderr
         world.stratoswarm_ok("stop", "web")
     (listed,) = world.view("image", "ls")["items"]
     assert (listed["name"], listed["platforms"], listed["used_by"]) == (name, ["linux/amd64"], [])

@@ -397,7 +397,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
         expect(page.get_by_text("there is no workload talker")).to_be_visible()
         tab.open("people")
         grant = page.locator("code", has_text="users grant").inner_text().split()
-    assert "lab has the role admin and may go inside" in world.stratoswarm_ok(*grant[1:])
+    assert "lab has the role admin and may use exec, cp and port-forward" in world.stratoswarm_ok(*grant[1:])
     world.stratoswarm_ok("users", "rm", "lab", "--yes")
 
 

@@ -81,7 +81,10 @@ def test_a_backup_is_of_one_moment_and_comes_back_anywhere(world: World, tmp_pat
     assert world.workload("db")["assignments"][0]["restarts"] == 0
     assert "already exists" in world.stratoswarm("volume", "backup", "shop", path).stderr
 
-    assert "names a compressed one" in world.stratoswarm("volume", "backup", "shop", f"{path}.gz").stderr
+    assert (
+        "has the extension of a compressed file"
+        in world.stratoswarm("volume", "backup", "shop", f"{path}.gz").stderr
+    )
     Path(f"{path}.gz").write_bytes(gzip.compress(Path(path).read_bytes(), 1))
     assert "gunzip" in world.stratoswarm("volume", "restore", f"{path}.gz").stderr
 
@@ -161,7 +164,9 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
 
     file.write_text(file.read_text().replace("backup: {", "backup: {schedule: night, folder: nope, "))
     assert "no node shares a folder named nope" in world.stratoswarm("deploy", str(file)).stderr
-    assert "at 0 4 * * * (UTC) to the folder nope, which keeps 7" in world.stratoswarm_ok("inspect", "db")
+    assert "at 0 4 * * * (UTC) to the host folder nope, keeping the last 7" in world.stratoswarm_ok(
+        "inspect", "db"
+    )
     file.write_text(file.read_text().replace("nope", "backups"))
     assert "shares" not in world.stratoswarm("deploy", str(file), "--dry-run").stderr
 

@@ -53,8 +53,11 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         says(home, "db", f"nas {PASSWORD} {SECRET}.")
         first = Path(home.stratoswarm_ok("volume", "backup", "git", "--folder", "backups").split()[1])
 
-        assert "would be in the folder" in estate.turn_on("--sheet", str(folder / "recovery.txt")).stderr
-        assert "not an address of a repository" in estate.turn_on(url="/mnt/usb").stderr
+        assert (
+            "would be inside the host folder"
+            in estate.turn_on("--sheet", str(folder / "recovery.txt")).stderr
+        )
+        assert "not the address of a remote repository" in estate.turn_on(url="/mnt/usb").stderr
         assert "--keep" in estate.turn_on("--keep", "7").stderr
         assert not estate.sheet.exists()
         done = estate.turn_on()
@@ -63,7 +66,10 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         copied = estate.until_copied()
         eventually(lambda: "new; checked" in estate.offsite().stdout, "the figures of the copy")
         stranger = estate.turn_on("--sheet", str(tmp_path / "other.txt"))
-        assert ("has another password" in stranger.stderr, (tmp_path / "other.txt").exists()) == (True, False)
+        assert ("has a different password" in stranger.stderr, (tmp_path / "other.txt").exists()) == (
+            True,
+            False,
+        )
         assert (
             "in no backup" in home.stratoswarm("volume", "backup", "swarmlet-offsite", str(tmp_path)).stderr
         )

@@ -93,7 +93,7 @@ def test_a_file_is_deployed_updated_taken_back_and_pruned(cluster: World) -> Non
     assert "version 2 is still running" in failed.stderr
 
     named = cluster.stratoswarm("deploy", shop(cluster, page="two", more=""))
-    assert (named.returncode, "load is left out or no longer in the file" in named.stderr) == (0, True)
+    assert (named.returncode, "load was skipped or is no longer in the file" in named.stderr) == (0, True)
     assert cluster.workload("load")["state"] == "running"
     cluster.stratoswarm_ok("deploy", shop(cluster, page="two", more=""), "--prune")
     assert cluster.workload("load")["state"] == "stopped"

@@ -37,9 +37,15 @@ def test_what_is_no_file_or_leads_elsewhere_is_refused(world: World, tmp_path: P
     done = world.stratoswarm("run", "--file", str(tmp_path / "none"), "--", "true")
     assert (done.returncode, "no such file" in done.stderr) == (2, True)
     done = world.stratoswarm("run", "--file", "/etc/hostname:../up", "--", "true")
-    assert (done.returncode, "it may lead to a file below" in done.stderr) == (2, True)
+    assert (done.returncode, "it must be a file path without empty components, . or .." in done.stderr) == (
+        2,
+        True,
+    )
     done = world.stratoswarm("run", "--file", "/etc/hostname:/etc/foo", "--", "true")
-    assert (done.returncode, "a process finds its files in its own directory" in done.stderr) == (2, True)
+    assert (done.returncode, "files for a process must be inside its working directory" in done.stderr) == (
+        2,
+        True,
+    )
     (tmp_path / "app").mkdir()
     script = tmp_path / "app" / "greet.sh"
     script.write_text("#!/bin/sh\necho hello\n")

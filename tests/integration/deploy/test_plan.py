@@ -68,7 +68,7 @@ def test_the_fields_of_one_workload_become_its_request(api: Api) -> None:
 
     with pytest.raises(SwarmletError) as refusal:
         request_of(api, {"name": "web", "image": "web", "replicsa": 2}, Lines())
-    assert refusal.value.what.endswith(": replicsa: there is no such field; did you mean replicas?")
+    assert refusal.value.what.endswith(": replicsa: unknown field; did you mean replicas?")
     for wrong in ({"name": "No Name"}, {"env": {"A": object()}}, {"source": "missing"}):
         with pytest.raises(SwarmletError):
             request_of(api, {"command": ["id"], **wrong}, Lines())

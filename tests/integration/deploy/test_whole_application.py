@@ -26,7 +26,7 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
     port = 8080 if home.desk else free_port()
     file.write_text(NIGHT.replace("PORT", str(port)))
     said = home.stratoswarm("deploy", str(file)).stderr
-    assert f"watch is published at 127.0.0.1:{port}, but does not listen there yet" in said
+    assert f"watch is published at 127.0.0.1:{port}, but is not listening yet" in said
     namesake = home.directory / "evening.yaml"
     namesake.write_text(file.read_text().replace("app: night", "app: evening"))
     assert "is already published for night/watch" in home.stratoswarm("deploy", str(namesake)).stderr

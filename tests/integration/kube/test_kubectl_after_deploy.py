@@ -94,7 +94,9 @@ def test_manifests_that_are_too_large_to_store_are_deployed(cluster: KubeCluster
         )
         (tmp_path / f"{name}.yaml").write_text(text)
     done = cluster.world.stratoswarm("deploy", str(tmp_path), "-n", "large")
-    assert (done.returncode, "the objects of large are not stored" in done.stderr) == (0, True), done.stderr
+    assert (done.returncode, "the Kubernetes objects of large were not stored" in done.stderr) == (0, True), (
+        done.stderr
+    )
     cluster.world.stratoswarm_ok("stop", "--app", "large")
 
 

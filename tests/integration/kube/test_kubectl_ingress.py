@@ -93,7 +93,7 @@ def test_kubectl_changes_the_domains_of_a_running_workload(cluster: KubeCluster,
     pair = {"name": host, "certificate": f"{app}.pem.tls.crt", "key": f"{app}.pem.tls.key"}
     assert domains() == [pair, pair | {"path": "/c", "exact": True}]
     guard = "nginx.ingress.kubernetes.io/auth-type=basic"
-    assert "only password" in cluster.kubectl(version).run("-n", app, "annotate", "ing/made", guard).stderr
+    assert "only protection" in cluster.kubectl(version).run("-n", app, "annotate", "ing/made", guard).stderr
     assert "networking.k8s.io/v1" in cluster.kubectl(version).run("apply", "-f", "-", stdin=OLD).stderr
 
 

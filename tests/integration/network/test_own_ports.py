@@ -57,7 +57,7 @@ def test_the_agent_of_up_gives_8080_to_a_published_port_and_says_where_it_went(h
     assert (done.returncode, "warning" in done.stderr) == (0, False), done.stderr
     status = asked(home, "status")
     port = status["api_port"]
-    assert f"its local API moved to 127.0.0.1:{port}" in done.stderr
+    assert f"the agent's local API moved to 127.0.0.1:{port}" in done.stderr
     assert f"the local API is on {port} instead" in status["notes"][-1]
     assert status["notes"][-1] in up.output
     assert page(home) == name == home.get(home.desk, "127.0.0.1", 8080)

@@ -57,12 +57,14 @@ def test_what_cannot_be_copied_is_refused_by_name(world: World) -> None:
         assert (done.returncode != 0, done.stdout) == (True, "")
         return done.stderr
 
-    assert "queue is neither a file nor a folder, but a pipe" in refused(str(here / "queue"), "web:")
-    assert f"there is no folder {here}/none here" in refused("web:words", str(here / "none" / "words"))
+    assert "queue is a pipe, not a file or a folder" in refused(str(here / "queue"), "web:")
+    assert f"there is no folder {here}/none on this machine" in refused(
+        "web:words", str(here / "none" / "words")
+    )
     assert not (here / "none").exists()
     hint = f"stratoswarm exec --data-dir {world.cluster_dir} web -- ls -la . "
     assert hint in refused("web:nothere", str(here))
-    assert "/dev/null is neither a file nor a folder, but a device" in refused("web:words", "/dev/null")
+    assert "/dev/null is a device, not a file or a folder" in refused("web:words", "/dev/null")
     os.mknod(here / "plug", stat.S_IFSOCK)
     (here / "caf\udce9").write_text("2")
     assert "here/plug: it is a socket" in refused(str(here), "web:")

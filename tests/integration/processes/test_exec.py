@@ -162,7 +162,7 @@ def test_it_is_off_unless_the_owner_of_the_node_allows_it(world: World) -> None:
         (("web", "--replica", "9", "--", "id"), 1, "there is no replica 9"),
         (("web", "--", "no-such-program"), 1, "no-such-program"),
         (("web", "ls", "-la"), 2, "stratoswarm exec web -- "),
-        (("-t", "web", "--", "sh"), 2, "-t needs a terminal"),
+        (("-t", "web", "--", "sh"), 2, "-t requires a terminal"),
         (("web", "--", ""), 1, "command"),
     ],
 )

@@ -129,10 +129,10 @@ def test_what_cannot_work_is_refused_before_anything_starts(world: World, run: R
     expected = (
         "SWL-400: SwarmCluster cannot take this int as n_workers",
         "memry",
-        "SWL-400: SwarmCluster sets replicas by itself",
-        "no node fits a worker with 9000000 MB of memory next: ask for less",
-        "there is no node that this could run on",
-        "limited to team=a may publish none next: ask for access to the whole cluster",
+        "SWL-400: SwarmCluster sets replicas automatically",
+        "no node can run a worker with 9000000 MB of memory next: request fewer resources",
+        "there is no node that can run this workload",
+        "restricted to team=a cannot publish ports next: ask for access",
     )
     for line, words in zip(run(REFUSED, limited.strip()), expected, strict=True):
         assert words in line

@@ -143,7 +143,7 @@ def test_what_cannot_run_is_refused_with_its_next_step(swarm: Swarm) -> None:
     with pytest.raises(UsageError, match="no argument worker") as raised:
         swarm.map(abs, [1], worker=2)
     assert "workers" in raised.value.next
-    with pytest.raises(UsageError, match="no node that this could run on"):
+    with pytest.raises(UsageError, match="no node that can run this workload"):
         swarm.map(abs, [1], constraints=["name==nobody"])
     assert swarm.workloads() == []
     failure = failure_of(swarm.map(abs, [1], resources={"gpus": 1}))

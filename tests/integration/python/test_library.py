@@ -180,20 +180,20 @@ def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> No
         (lambda: Swarm(acess="x"), "did you mean access?"),
         (lambda: job.wait("1s"), "give a number of seconds"),
         (lambda: job.exec("cat", input=5), "give bytes or a string"),
-        (job.exec, 'give each word of a command as a string of its own, as in exec("ls", "-l")'),
+        (job.exec, "pass each word of the command as a separate string"),
         (
             lambda: job.exec(["ls"]),
-            'give each word of a command as a string of its own, as in exec("ls", "-l")',
+            "pass each word of the command as a separate string",
         ),
         (lambda: swarm.deploy("shop.yaml", timout=None), "did you mean timeout?"),
         (lambda: swarm.plan("shop.yaml", without=None), "deploy(FILE)"),
         (lambda: swarm.plan("shop.yaml", timezone="UTC"), 'deploy(FILE, pull=True, every="night")'),
         (lambda: next(job.logs(tail=-1)), "tail=0"),
         (job.scale, "help(Workload.scale) lists its arguments"),
-        (lambda: swarm.apply("shop.yaml"), "give what Swarm.plan returns"),
+        (lambda: swarm.apply("shop.yaml"), "pass the result of Swarm.plan"),
         (lambda: swarm.run(["echo", None]), "give a string, or a list of words"),
         (lambda: swarm.plan("shop.yaml", prune="no"), "give True or False"),
-        (lambda: swarm.plan("shop.yaml", environment=["A=1"]), "give a dict of texts"),
+        (lambda: swarm.plan("shop.yaml", environment=["A=1"]), "pass a dict of strings"),
     ):
         with pytest.raises(UsageError) as refused:
             mistake()

@@ -43,7 +43,7 @@ def same_output(folder: Path, python: str | Path = sys.executable) -> str:
     assert (here.returncode, bool(here.stdout)) == (0, True), here.stderr
     assert (there.returncode, there.stdout) == (0, here.stdout), there.stderr
     assert re.findall("logged: .*", there.stderr) == re.findall("logged: .*", here.stderr)
-    assert "will lack" not in there.stderr
+    assert "will not have" not in there.stderr
     return there.stdout
 
 
@@ -240,7 +240,10 @@ def test_a_fork_for_another_machine_is_refused_by_name(tmp_path: Path, index: Pa
     wheel(index, "fast", "a stranger", tag=NATIVE)
     write(tmp_path, {"main.py": asking("fast")})
     done = run(tmp_path, "nodes", sites / "bin/python")
-    assert (done.stdout, "SWL-406: fast 1.0 is installed here with other files" in done.stderr) == ("", True)
+    assert (
+        done.stdout,
+        "SWL-406: the local installation of fast 1.0 differs from the release in" in done.stderr,
+    ) == ("", True)
 
 
 def compiled_only(folder: Path, who: str, tag: str, more: str = "") -> Path:
@@ -279,7 +282,10 @@ def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in
     tags.write_text(tags.read_text().replace(NATIVE, "cp311-abi3-macosx_11_0_arm64"))
     write(tmp_path, {"main.py": asking("fast")})
     compiled_only(index, "public", NATIVE, "Summary: something else\n")
-    assert "SWL-406: fast 1.0 is installed here with other files" in run(tmp_path, "nodes", python).stderr
+    assert (
+        "SWL-406: the local installation of fast 1.0 differs from the release in"
+        in run(tmp_path, "nodes", python).stderr
+    )
     compiled_only(index, "public", NATIVE)
     for _ in range(2):
         assert "its compiled code cannot be compared" in run(tmp_path, "nodes", python).stderr
@@ -431,7 +437,10 @@ def test_a_script_has_its_own_sources_and_its_lock(
 
     write(tmp_path, {"job.py": block.replace("script", "script ") + "import billing"})
     said = world.stratoswarm(*words).stderr
-    assert ("job.py, line 1: the block is ignored" in said, "the nodes will lack billing" in said) == (
+    assert (
+        "job.py, line 1: the script block is ignored" in said,
+        "the nodes will not have billing" in said,
+    ) == (
         True,
         True,
     ), said

@@ -145,7 +145,10 @@ def test_a_deploy_file_brings_programs_with_what_they_require(
     world.start_coordinator()
     file.write_text(DEPLOYED.format(other="nope"))
     refused = world.stratoswarm("deploy", str(file))
-    assert (refused.returncode, "there is no node yet that this could run on" in refused.stderr) == (2, True)
+    assert (refused.returncode, "there is no node yet that can run this workload" in refused.stderr) == (
+        2,
+        True,
+    )
 
     world.device("pi-1", token=world.token())
     world.wait_state("pi-1", "ready")

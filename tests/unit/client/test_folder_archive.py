@@ -59,13 +59,13 @@ def test_a_link_to_what_is_not_brought_is_refused(tmp_path: Path, leads_to: str)
 @pytest.mark.parametrize("one", ["pipe", "/dev/zero"])
 def test_what_has_no_end_is_refused_before_it_is_read(tmp_path: Path, one: str) -> None:
     os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(SwarmletError, match=f"{one} is neither a file nor a folder, but a "):
+    with pytest.raises(SwarmletError, match=f"{one} is a , not a file or a folder"):
         look(tmp_path / one, "words")
 
 
 def test_what_is_neither_file_nor_folder_is_refused(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(SwarmletError, match="pipe is neither a file nor a folder"):
+    with pytest.raises(SwarmletError, match="pipe is a pipe, not a file or a folder"):
         folder_archive.entries(tmp_path)
 
 

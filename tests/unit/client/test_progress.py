@@ -100,7 +100,7 @@ def exchanged(phase: Phase, version: int, failed: int | None = None) -> Workload
     ("phase", "version", "failed", "end", "said"),
     [
         (Phase.ROLLING, 4, None, None, "version 4 runs on 0 of 1 replicas"),
-        (Phase.CANARY, 4, None, None, "watched there first"),
+        (Phase.CANARY, 4, None, None, "being tested there before the other replicas are updated"),
         (Phase.SETTLED, 4, None, End.THROUGH, "version 4 runs: replica 0 on pi"),
         (Phase.REVERTING, 3, 4, None, "version 4 failed: replica 0: exit code 3; rolling back to version 3"),
         (Phase.SETTLED, 3, 4, End.FAILED, "exit code 3"),

@@ -25,8 +25,9 @@ def test_the_advice_to_push_names_the_image_that_is_missing(monkeypatch, missing
     said: list[str] = []
     for scope in ("", "room=lab"):
         push_adviser(Part(users=Part(me=lambda scope=scope: Part(scope=scope))), Part(say=said.append))(item)
-    assert (
-        said[0] == f"this machine has {missing}; next: stratoswarm image push {missing}, then start web again"
+    assert said[0] == (
+        f"the image {missing} exists on this machine; next: stratoswarm image push {missing}, then start "
+        "web again"
     )
     assert "ask an administrator" in said[1]
 

@@ -74,7 +74,7 @@ def test_anchors_and_merge_keys_are_filled_in_and_what_stands_there_itself_goes_
 
 def test_a_name_that_is_there_twice_is_told_with_both_lines() -> None:
     _, faults = read(b"web:\n  image: a\n  port: 1\n  image: b\n")
-    assert faults == [Fault(4, "web.image", "it is there twice, first in line 2")]
+    assert faults == [Fault(4, "web.image", "duplicate key, first defined in line 2")]
 
 
 @pytest.mark.parametrize(
@@ -82,15 +82,15 @@ def test_a_name_that_is_there_twice_is_told_with_both_lines() -> None:
     [
         ("", 1, "the file is empty"),
         ("  \n\n", 1, "the file is empty"),
-        ("# nothing\n", 1, "comments only"),
+        ("# nothing\n", 1, "contains only comments"),
         ("a:\n\tb: 1\n", 2, "a tab"),
         ("a: b: c\n", 1, "two colons"),
-        ("a: 1\n b: 2\n", 2, "does not belong to what is above"),
-        ("a: 1\n---\nb: 2\n", 2, "several documents"),
-        ("a: 1\nb: 'x\nc: 2\n", 2, "a quotation mark that nothing closes"),
-        ("a: 1\nb: [1,\nc: 2\n", 2, "a bracket [ that nothing closes"),
-        ("a: 1\nb: *c\n", 2, "no anchor"),
-        ("a: 1\nb: @c\n", 2, "put quotation marks around it"),
+        ("a: 1\n b: 2\n", 2, "does not fit the lines above"),
+        ("a: 1\n---\nb: 2\n", 2, "several YAML documents"),
+        ("a: 1\nb: 'x\nc: 2\n", 2, "a quotation mark is not closed"),
+        ("a: 1\nb: [1,\nc: 2\n", 2, "a bracket [ is not closed"),
+        ("a: 1\nb: *c\n", 2, "refers to an anchor"),
+        ("a: 1\nb: @c\n", 2, "put quotation marks around the string"),
         ("a: 1\nb: x\x07\n", 2, "U+0007"),
         ("a: &a [*a]\n", 1, "nested too deep"),
         ("a: " + "[" * 3000 + "]" * 3000, 1, "nested too deep"),
@@ -162,7 +162,7 @@ def test_toml_has_lines_too() -> None:
         assert (found["workloads"], found["workloads.web.health.http"]) == (3, 11)
         assert (found["workloads.web.env.B"], found["workloads.my.job.tcp"]) == (12, 14)
     assert refused("a = \n", "x.toml")[0] == 1
-    assert refused("[a]\nb = 1\nb = 2\n") == (3, "what it sets is there twice, first in line 2")
+    assert refused("[a]\nb = 1\nb = 2\n") == (3, "duplicate key, first defined in line 2")
 
 
 _JSON = st.recursive(
@@ -206,8 +206,8 @@ def test_the_slow_reader_says_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     assert plain(read(YAML.encode())[0])["workloads"]["web"]["env"]["COUNTRY"] == "NO"
     test_files_of_windows_are_read()
     for text, told in (
-        ("a:\n\tb: 1\n", "a tab"), ("a: b: c\n", "two colons"), ("a: 1\nb: 'x\nc: 2\n", "nothing closes"),
-        ("a: 1\nb: *c\n", "no anchor"), ("a: 1\n---\nb: 2\n", "several documents"),
+        ("a:\n\tb: 1\n", "a tab"), ("a: b: c\n", "two colons"), ("a: 1\nb: 'x\nc: 2\n", "is not closed"),
+        ("a: 1\nb: *c\n", "refers to an anchor"), ("a: 1\n---\nb: 2\n", "several YAML documents"),
         ("a: &a [*a]\n", "nested"), ("a: " + "[" * 1000, "nested too deep"),
     ):  # fmt: skip
         assert told in refused(text)[1], text

@@ -52,7 +52,7 @@ def test_a_domain_is_read_as_people_write_it(text: str, domain: Domain) -> None:
     ("text", "said"),
     [
         *((text, "is not a domain") for text in ("", "/a", "a..b", "a_b.c", "a.*.c", "a\u200b.de", "ü" * 64)),
-        *((f"{SHOP}:{port}", "no port from 1") for port in ("", "0", "65536", "http", "80:80", "²")),
+        *((f"{SHOP}:{port}", "must have a port from 1") for port in ("", "0", "65536", "http", "80:80", "²")),
         *((f"{SHOP}/{path}", "not a plain path") for path in ("a/*", "?a=1", "a b", "{a}", "a" * 512)),
         *((text, "is an address") for text in ("10.0.0.1", "10.0.0.1:80", "[::1]:80")),
     ],
@@ -107,25 +107,28 @@ def test_a_file_has_a_text_a_map_or_a_list(fields: str, domains: list[Domain]) -
 @pytest.mark.parametrize(
     ("fields", "said"),
     [
-        ("domain: a.local, domains: b.local", "domains: domain and domains are the same"),
+        ("domain: a.local, domains: b.local", "domains: domain and domains mean the same"),
         ("domian: a.local", "did you mean domain?"),
-        ("domain: null", "domain: it has to be a name"),
-        ("domain: [[a.local]]", "domain[0]: it has to be a name"),
-        ("domain: {path: /a}", "domain: it has to be a name"),
+        ("domain: null", "domain: the value must be a name"),
+        ("domain: [[a.local]]", "domain[0]: the value must be a name"),
+        ("domain: {path: /a}", "domain: the value must be a name"),
         ("domain: [a.local, a_b]", "domain[1]: 'a_b' is not a domain"),
-        ("domain: {name: a.local, implied: true}", "domain.implied: there is no such field"),
-        ("domain: {name: 'a.local:80', port: 81}", "its name has a port"),
+        ("domain: {name: a.local, implied: true}", "domain.implied: unknown field"),
+        ("domain: {name: 'a.local:80', port: 81}", "the domain name already includes a port"),
         ("domain: {name: a.local, port: 0}", "domain.port: it may be a whole number from 1"),
-        ("domain: {name: a.local, path: [a]}", "domain.path: it has to be one value"),
+        (
+            "domain: {name: a.local, path: [a]}",
+            "domain.path: expected a single value, not a list or a mapping",
+        ),
         ("domain: {name: a.local, from: ''}", "domain.from: from of a.local has ''"),
-        ("domain: {name: a.local, from: null}", "domain.from: it has to be a list"),
-        ("domain: [a.local, A.local/]", "domain[1]: domains has a.local twice"),
+        ("domain: {name: a.local, from: null}", "domain.from: the value must be a list"),
+        ("domain: [a.local, A.local/]", "domain[1]: domains lists a.local twice"),
         (
             "domain: a.local, ports: ['80:80', '81:81']",
-            "needs  port,  since the container has several (80, 81)",
+            "needs  port,  because the container has several ports (80, 81)",
         ),
-        ("domain: a.local, schedule: '@daily'", "domain: a domain is for a service"),
-        ("proxy: {}", "proxy: there is no such field"),
+        ("domain: a.local, schedule: '@daily'", "domain: only a service can have a domain"),
+        ("proxy: {}", "proxy: unknown field"),
     ],
 )
 def test_a_fault_of_a_domain_is_told_once_where_it_is(fields: str, said: str) -> None:
@@ -150,21 +153,21 @@ def refusal(domain: dict[str, Any], **fields: Any) -> str:
     ("domain", "fields", "said"),
     [
         *(
-            ({"from": [text]}, {}, "it may be an IP address")
+            ({"from": [text]}, {}, "which is not an IP address or a network")
             for text in ("lan", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/255.0.0.0", "fe80::1%eth0", "::/129")
         ),
         ({"visitors": []}, {}, "there is no field 'visitors'"),
         ({"key": "k"}, {}, "a key without a certificate"),
-        ({"name": "*.example.com"}, {}, "wildcards only by DNS"),
-        ({"name": "*.notlocal"}, {}, "wildcards only by DNS"),
-        ({}, {"mode": "batch"}, "is for a service"),
-        ({}, {"mode": None}, "is for a service"),
-        ({}, {"network": "none"}, "network is none"),
+        ({"name": "*.example.com"}, {}, "wildcard certificates cannot be requested automatically"),
+        ({"name": "*.notlocal"}, {}, "wildcard certificates cannot be requested automatically"),
+        ({}, {"mode": "batch"}, "only a service can have a domain"),
+        ({}, {"mode": None}, "only a service can have a domain"),
+        ({}, {"network": "none"}, "cannot be combined with network: none"),
         ({}, {"isolation": "strict"}, "isolation is strict"),
         ({}, {"together": {"sidecar_of": "main"}}, "put the domain on main"),
         ({}, {"together": {"network_of": "vpn"}}, "put the domain on vpn"),
-        ({"port": 81}, {"command": ["x"], "port": 80}, "the process has 80"),
-        ({"port": 81}, {"command": ["x"]}, "the process has any free one"),
+        ({"port": 81}, {"command": ["x"], "port": 80}, "the process listens on 80"),
+        ({"port": 81}, {"command": ["x"]}, "the process listens on any free port"),
         ({}, {"ports": [{"port": 80}, {"port": 81}]}, "needs  port"),
     ],
 )

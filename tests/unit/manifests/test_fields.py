@@ -86,19 +86,25 @@ workloads:
   none: {port: 80}
 """
     assert told(text) == [
-        "3 workloads.web.helth: there is no such field; did you mean health?",
+        "3 workloads.web.helth: unknown field; did you mean health?",
         "5 workloads.web.replicas: '010' is not a whole number such as 3",
-        "6 workloads.web.health.every: '5' is not a length of time: write 5s, or 5m or 1h",
+        "6 workloads.web.health.every: '5' is not a duration: write 5s, 5m or 1h",
         "6 workloads.web.health.http: it may be a path that begins with /, at most 1024 characters",
         "6 workloads.web.health.port: it may be a whole number from 1 to 65535",
-        '7 workloads.web.env.A: it has no value; an empty string is written ""',
-        "7 workloads.web.env.B: it has to be one value, and is a list",
+        '7 workloads.web.env.A: the value is missing; for an empty string, write ""',
+        "7 workloads.web.env.B: expected a single value, but found a list",
         "8 workloads.web.resources.memory: '128' is not a size: write 128m or 1g",
-        "9 workloads.web.deadline: deadline_s is for tasks that end, and a service continues",
-        "10 workloads.Load_1: name is 'Load_1': it may be letters a-z, digits and inner hyphens",
+        "9 workloads.web.deadline: deadline_s applies only to tasks, but a service keeps running",
+        (
+            "10 workloads.Load_1: name is 'Load_1': it must be lowercase letters and digits, with hyphens "
+            "between them"
+        ),
         "10 workloads.Load_1.constraints: the constraint 'zone' is not KEY==VALUE or KEY!=VALUE",
-        "10 workloads.Load_1.replicas: replicas is 3, and a daemon has one replica on every node that fits",
-        "11 workloads.none: it has neither image, command nor source",
+        (
+            "10 workloads.Load_1.replicas: replicas is 3, but a daemon always has one replica on every matching "
+            "node"
+        ),
+        "11 workloads.none: the workload must have an image, a command or a source",
     ]
 
 
@@ -115,18 +121,18 @@ def test_what_is_planned_is_refused_by_name_with_the_reason(name: str) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("- a\n", "has to begin with  workloads:"),
-        ("apiVersion: v1\nkind: Pod\n", "a manifest of Kubernetes"),
+        ("- a\n", "must begin with  workloads:"),
+        ("apiVersion: v1\nkind: Pod\n", "a Kubernetes manifest"),
         ("workloads: {}\n", "no workload is defined"),
         ("wrokloads: {}\n", "did you mean workloads?"),
-        ("workloads: {a: [b]}\n", "has to be a map"),
+        ("workloads: {a: [b]}\n", "the value must be a mapping"),
         ("workloads: {a: {command: x, environment: {}}}\n", "did you mean env?"),
         ("workloads: {a: {command: x, memory: 1g}}\n", "did you mean resources: {memory: 256m}?"),
         ("workloads: {a: {command: x, count: 3}}\n", "use replicas instead"),
         ('workloads: {a: {command: "it\'s"}}\n', "quotation mark"),
-        ("workloads: {a: {command: x, stop_grace: 1s, stop_grace_s: 1}}\n", "are the same"),
+        ("workloads: {a: {command: x, stop_grace: 1s, stop_grace_s: 1}}\n", "mean the same"),
         ("workloads: {a: {command: x, restart: mabye}}\n", "it may be never, on-failure, always"),
-        ("workloads: {a: {command: x, logs: {}}}\n", "logs: keep is missing: it may be 1m to 365d"),
+        ("workloads: {a: {command: x, logs: {}}}\n", "logs: keep is missing: it must be 1m to 365d"),
         (
             "workloads: {a: {command: x, secrets: [Key]}}\n",
             "secrets[0]: it may be a name of lowercase letters",
@@ -142,7 +148,7 @@ def test_what_was_meant_is_told(text: str, said: str) -> None:
 def test_a_fault_is_told_once_at_its_field_whatever_is_written_there() -> None:
     volume = "{name: data, path: '/a/../b; mode'}"
     (fault,) = told(f"workloads:\n  web:\n    image: x\n    mode: service\n    volumes: [{volume}]\n")
-    assert fault.startswith("5 workloads.web.volumes: the volume data has the path '/a/../b; mode'")
+    assert fault.startswith("5 workloads.web.volumes: the volume data has the invalid path '/a/../b; mode'")
 
 
 def test_lengths_and_sizes_are_read_as_people_write_them() -> None:
@@ -189,4 +195,4 @@ def test_too_many_workloads_are_one_fault_before_any_of_them_is_read() -> None:
 
     assert len(asked(file(200, "{image: a}")).workloads) == 200
     (fault,) = told(file(201, "{unknown: 1}"))
-    assert "workloads: it has 201, and one file may have 200" in fault
+    assert "workloads: the file has 201 workloads, but the limit is 200" in fault

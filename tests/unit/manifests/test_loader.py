@@ -123,15 +123,18 @@ def test_a_compose_project_is_made_of_the_texts_and_variables_that_are_given() -
 
 def test_a_build_is_refused_where_nothing_builds() -> None:
     (fault,) = loaded("services: {web: {build: .}}").faults
-    assert "no container engine here can build it" in fault.text
+    assert "cannot build the image, because no container engine is available on this machine" in fault.text
 
 
 def test_a_look_alike_is_named_in_a_refusal_and_in_no_warning() -> None:
     bundle = loaded(WEB % "domainname: a\u2013b, restart: on\u2013failure")
     assert bundle.warnings == [
-        "compose.yaml:1 services.web.domainname is ignored: write the whole name as  hostname"
+        (
+            "compose.yaml:1 services.web.domainname is ignored: to set a domain, write the fully qualified name "
+            "in  hostname"
+        )
     ]
-    assert bundle.faults[0].refusal().endswith("it has U+2013 (en dash): type it again")
+    assert bundle.faults[0].refusal().endswith("the text contains U+2013 (en dash): retype it")
 
 
 def test_manifests_become_a_request_for_each_namespace() -> None:
@@ -196,5 +199,7 @@ def test_a_pasted_command_reads_its_env_file_as_docker_does_and_knows_that_it_ha
     found = translate(PastedFile(text=text, variables=variables), EmptyCluster())
     assert found.request.workloads[0].env == {"A": '"q r"', "B": "x # c", "C": "pa$word"}
     assert not any("$word" in one for one in found.warnings)
-    assert any("the folder ~/c instead, write the whole path" in one for one in found.warnings)
-    assert any("sets nothing" in one for one in translate(PastedFile(text=text), EmptyCluster()).warnings)
+    assert any("the folder ~/c instead, replace ~ with the absolute path" in one for one in found.warnings)
+    assert any(
+        "--env-file is ignored" in one for one in translate(PastedFile(text=text), EmptyCluster()).warnings
+    )

@@ -41,13 +41,19 @@ def test_names_are_kept_by_the_coordinator_and_are_not_in_what_nodes_run(fields,
             for name in ("''", "/", "proxy/", "a/b/c", "-web", "'a b'", '"web\\n"', "x" * 254)
         ),
         (f"names: {['a'] * 65}", "at most 64 entries"),
-        ("names: [www], isolation: strict", "isolation is strict, and no other workload may reach it"),
-        *((f"names: [{name}]", "would never lead to") for name in ("LocalHost", "/localhost", "192.0.2.1")),
-        ("names: [www], network: none", "network is none, and no other workload can reach it"),
-        ("ports: [{port: 80, host: 80, proxy_protocol: true}]", "is for published ports of TCP"),
+        (
+            "names: [www], isolation: strict",
+            "names cannot be combined with isolation: strict, which blocks connections from other workloads",
+        ),
+        *((f"names: [{name}]", "cannot resolve to") for name in ("LocalHost", "/localhost", "192.0.2.1")),
+        (
+            "names: [www], network: none",
+            "names cannot be combined with network: none, because other workloads cannot reach this one",
+        ),
+        ("ports: [{port: 80, host: 80, proxy_protocol: true}]", "applies only to published TCP ports"),
         (
             "ports: [{port: 53, publish: 53, protocol: udp, proxy_protocol: true}]",
-            "is for published ports of TCP",
+            "applies only to published TCP ports",
         ),
         ("ports: [{port: 80, publish: 80, proxy_protocol: v1}]", "neither true nor false"),
     ],
@@ -61,5 +67,5 @@ def test_a_name_or_a_header_that_cannot_work_is_refused_with_its_line(fields, sa
 
 def test_names_need_an_application() -> None:
     (request,) = asked(file("names: [/web]")).workloads
-    with pytest.raises(SwarmletError, match="names needs an app, and the file names none"):
+    with pytest.raises(SwarmletError, match="names requires an app name, but the file does not set one"):
         workload_spec(request, "id")

@@ -85,7 +85,7 @@ def test_a_command_has_the_words_that_it_shows(written: str, words: tuple[str, .
 
 def test_an_escape_of_a_web_page_is_named_unless_it_is_quoted() -> None:
     (fault,) = workload("command: sh -c &quot;a &amp;&amp; b&quot;")
-    assert "&quot; is an escape of a web page" in fault
+    assert "&quot; is an HTML escape" in fault
     assert workload("command: sed 's/x/&quot;/'").command == ("sed", "s/x/&quot;/")
 
 
@@ -98,20 +98,24 @@ def test_an_option_with_a_dash_is_named() -> None:
     ("data", "name", "said"),
     [
         (b"\n<!DOCTYPE html>\n<html>", "a.yaml", "a saved web page"),
-        (b"404: Not Found", "a.yaml", "a web server's refusal"),
-        (b'{"message": "Not Found", "status": "404"}', "a.yaml", "a web server's refusal"),
-        (b'<?xml version="1.0"?>\n<Error><Code>AccessDenied</Code>', "a.yaml", "a web server's refusal"),
+        (b"404: Not Found", "a.yaml", "a web server's error message"),
+        (b'{"message": "Not Found", "status": "404"}', "a.yaml", "a web server's error message"),
+        (
+            b'<?xml version="1.0"?>\n<Error><Code>AccessDenied</Code>',
+            "a.yaml",
+            "a web server's error message",
+        ),
         (b'{"payload":{"blob":{}}}', "a.yaml", "a saved web page"),
         (b"# syntax=1\nARG V=3\n\nFROM python:$V\n", "Dockerfile", "a Dockerfile"),
         (b"#!/bin/sh\nsudo docker run -d nginx\n", "run.sh", "stratoswarm run"),
-        (b"1 services:\n2   web:\n", "a.yaml", "numbers of its lines"),
+        (b"1 services:\n2   web:\n", "a.yaml", "copied with line numbers"),
         (b"diff --git a/x b/x\n", "a.yaml", "a patch"),
-        (b"a:\n<<<<<<< HEAD\n  b: 1\n=======\n  b: 2\n>>>>>>> x\n", "a.yaml", "a conflict of Git"),
-        (b"Here it is:\n\n```yaml\na: b\n```\nEnjoy", "a.yaml", "a mark of Markdown"),
+        (b"a:\n<<<<<<< HEAD\n  b: 1\n=======\n  b: 2\n>>>>>>> x\n", "a.yaml", "a Git merge conflict"),
+        (b"Here it is:\n\n```yaml\na: b\n```\nEnjoy", "a.yaml", "a Markdown code fence"),
         (b"pi@garden:~ $ cat a.yaml\na:\n  b: c", "a.yaml", "a shell command"),
         (b"$ cat a.toml\na = 1", "a.toml", "a shell command"),
-        (b"> a:\n>   b: c", "a.yaml", "a quotation in a mail"),
-        (b"a:\n- &quot;80:80&quot;", "a.yaml", "an escape of a web page"),
+        (b"> a:\n>   b: c", "a.yaml", "quoted text from an email"),
+        (b"a:\n- &quot;80:80&quot;", "a.yaml", "an HTML escape"),
         (b"{\\rtf1\\ansi", "a.yaml", "Rich Text Format"),
         (b"PK\x03\x04\xff", "a.yaml", "a ZIP archive"),
         (f"{{{LEFT}a{RIGHT}: 1}}".encode(), "a.json", "U[+]201C"),

@@ -35,16 +35,16 @@ def test_a_volume_of_another_workload_has_to_be_there_in_the_same_application() 
     assert "workloads.reader.volumes[0]" in alone
     assert "write  app: NAME  at the top" in alone
     (nobody,) = faults(reader)
-    assert "no workload here has the name writer" in nobody
+    assert "this file has no workload named writer" in nobody
     (other,) = faults(reader + "  writer: {image: w, volumes: ['page:/book']}\n")
-    assert "writer has no volume book of its own" in other
+    assert "writer does not define a volume book" in other
     (process,) = faults(reader + "  writer: {command: w, volumes: ['book:/book']}\n")
-    assert "they share no volumes" in process
+    assert "they cannot share volumes" in process
 
 
 def test_processes_have_volumes_of_their_own_to_write_to() -> None:
     (told,) = faults("  writer: {command: w, volumes: ['book:/book:ro']}\n")
-    assert "read_only of the volume book is for containers" in told
+    assert "read_only of the volume book applies only to containers" in told
 
 
 def test_everybody_who_shares_a_volume_knows_how_it_begins() -> None:

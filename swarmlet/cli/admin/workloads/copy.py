@@ -43,7 +43,8 @@ def add_cp(parser: Parser) -> None:
         "paths",
         nargs="+",
         metavar="PATH",
-        help="what to copy, and where to; NAME:PATH is inside a workload, - is a tar archive in a pipe",
+        help="the sources and the destination; NAME:PATH is a path inside a workload, and - is a tar "
+        "archive on standard input or output",
     )
     parser.add_argument(
         "--replica",
@@ -67,7 +68,7 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     remotes = (source for source in sources if not (destination and os.path.lexists(source)))
     places = [place for source in remotes if (place := _parse_remote(source))]
     if destination is not None and sources and not places:
-        with _explaining(render, f"{target} may have a part of a file; run the same command again"):
+        with _explaining(render, f"{target} may contain a partial file; run the same command again"):
             send = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
             return send(partial(_open_target, api, args.replica, destination), render)
     if destination is None and sources and len(places) == len(sources):
@@ -81,7 +82,7 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             return max(_download(open_remote, target, render) for open_remote in opens)
     hint = "stratoswarm cp FILE... NAME:PATH, or  stratoswarm cp NAME:PATH FOLDER"
     if destination is not None and places:
-        hint += f"; if {target} is a file here, write {shlex.quote(f'./{target}')}"
+        hint += f"; if {target} is a local file, write {shlex.quote(f'./{target}')}"
     raise usage_error("cp copies from this machine into a workload, or from a workload to this machine", hint)
 
 
@@ -127,7 +128,9 @@ def _report(remote: Remote, left_out: Sequence[str], render: Renderer) -> Exit:
         return render.fail(remote.refused(faults[0], here=bool(left_out)))
     for fault in faults:
         render.warn(f"not copied: {fault}")
-    return render.fail(remote.refused("the lines above say what is missing", here=not remote.faults))
+    return render.fail(
+        remote.refused("see the lines above for the files that were not copied", here=not remote.faults)
+    )
 
 
 # ---- out of a replica
@@ -144,9 +147,9 @@ def _download(open_remote: Callable[[], Remote], target: str, render: Renderer) 
             raise
         return render.fail(failure)
     for link in remarks.links[:_MOST_LINKS]:
-        render.warn(f"{link}, which was not copied along")
+        render.warn(f"{link}, which was not copied")
     if len(remarks.links) > _MOST_LINKS:
-        render.warn(f"{len(remarks.links) - _MOST_LINKS} more links lead out of the copy")
+        render.warn(f"{len(remarks.links) - _MOST_LINKS} more links point outside the copied folder")
     return _report(remote, remarks.left_out, render)
 
 
@@ -155,14 +158,19 @@ def _download_stream(
 ) -> Exit:
     """Write a tar archive to ``-``, as ``docker cp`` does, or a file's content to the path of a pipe."""
     if len(opens) > 1:
-        raise usage_error(f"{target} takes one file or folder, and there are several", "copy them one by one")
+        raise usage_error(
+            f"only one file or folder can be copied to {target}, but several were given",
+            "copy them one by one",
+        )
     if target == "-" and os.isatty(descriptor):
-        hint = "add  | tar -x;  to see a file, write /dev/stdout in place of -"
-        raise usage_error("- stands for a tar archive, which a terminal cannot show", hint)
+        hint = "add  | tar -x;  to print a single file, write /dev/stdout instead of -"
+        raise usage_error("- writes a tar archive, which cannot be shown in a terminal", hint)
     remote, left_out = opens[0](), list[str]()
     with remote.far:
         if remote.is_folder and target != "-":
-            raise usage_error(f"{remote.path} is a folder", f"write - in place of {target} for a tar archive")
+            raise usage_error(
+                f"{remote.path} is a folder", f"write - instead of {target} to get a tar archive"
+            )
         try:
             with open(descriptor, "wb", closefd=False) as output:
                 if target == "-":
@@ -189,10 +197,15 @@ def _upload_files(sources: Sequence[str], open_remote: Callable[[], Remote], ren
 
 def _upload_archive(open_remote: Callable[[], Remote], render: Renderer) -> Exit:
     """Unpack the tar archive on standard input into a folder of a replica, as ``docker cp`` does."""
-    hint = "pipe one in, from  tar -c FOLDER;  for the content of one file write /dev/stdin in place of -"
+    hint = (
+        "pipe in an archive from  tar -c FOLDER;  to copy the content of a single file, write /dev/stdin "
+        "instead of -"
+    )
     archive = None if os.isatty(0) else copy_in.open_archive(open_input("-"))
     if archive is None:
-        raise usage_error("- stands for a tar archive on standard input, and there is none", hint)
+        raise usage_error(
+            "- reads a tar archive from standard input, but the input is not a tar archive", hint
+        )
     remote, left_out = open_remote(), list[str]()
     with remote.far:
         if not remote.is_folder:

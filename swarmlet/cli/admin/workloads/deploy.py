@@ -23,7 +23,7 @@ from swarmlet.tokens.durations import length_of_time
 
 #: Failures that say that the coordinator does not answer.
 _AWAY = frozenset({Code.COORDINATOR_NOT_RUNNING, Code.COORDINATOR_AWAY})
-_GONE = "is left out or no longer in the file, and keeps running; to stop it, add --prune"
+_GONE = "was skipped or is no longer in the file, but keeps running; to stop it, add --prune"
 
 
 def add_deploy(parser: Parser) -> None:
@@ -59,26 +59,27 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--privileged",
         action="store_true",
-        help="give services the access to their node that they ask for, such as the Docker socket; for "
-        "administrators, on nodes that allow it",
+        help="give services the host access that they request, such as the Docker socket; only for "
+        "administrators, and on nodes that allow it",
     )
     parser.add_argument(
         "--build",
         action="store_true",
-        help="build all services that have build, also those that name an image",
+        help="build all services that have a build section, even those that also specify an image",
     )
     parser.add_argument(
         "--use-shared",
         action="store_true",
-        help="switch from volumes to the folders that were shared later: stop the app, copy its data into "
-        "them, and start it again. No file in a folder is replaced",
+        help="switch from volumes to host folders that were shared after the first deployment: stop the "
+        "app, copy its data into the folders, and restart it. Existing files are never overwritten",
     )
     parser.add_argument(
         "--no-copy",
         action="append",
         default=[],
         metavar="PATH",
-        help="with --use-shared, use this folder as it is, without the data of the volume; may be repeated",
+        help="with --use-shared: use this host folder as it is, without copying the volume's data into it "
+        "(repeat for more)",
     )
     parser.add_argument(
         "--namespace",
@@ -89,17 +90,19 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--together",
         action="store_true",
-        help="run the pods of manifests on one node, where they reach each other by their own addresses too",
+        help="run all pods of Kubernetes manifests on one node, where they can also reach each other by IP "
+        "address",
     )
     parser.add_argument(
         "--spread",
         action="store_true",
-        help="spread the pods of manifests over nodes, also those that would run together",
+        help="spread the pods of Kubernetes manifests over nodes, even pods that would otherwise run on one "
+        "node",
     )
     parser.add_argument(
         "--adopt",
         action="store_true",
-        help="take the project over from Docker Compose on this machine, with its data",
+        help="move a project from Docker Compose on this machine into the cluster, with its data",
     )
     parser.add_argument(
         "--replace",
@@ -109,15 +112,16 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--in-place",
         action="store_true",
-        help="mount the folders and files of a Compose project where they are, on this machine's own node",
+        help="bind-mount a Compose project's folders and files instead of copying them; the app runs on "
+        "this machine's node",
     )
     parser.add_argument(
         "--overwrite",
         action="append",
         default=[],
         metavar="VOLUME",
-        help="in this folder's volume, overwrite files that both you and a service have changed with your"
-        " version",
+        help="overwrite files in this volume with your local version, if both you and a service have "
+        "changed them",
     )
     parser.add_argument(
         "--pull",
@@ -196,7 +200,7 @@ def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries
     for item in view.items:
         if item.reason and not item.nodes:
             detail = {"app": view.app or item.name, "workloads": item.name, "reasons": item.reason}
-            hint = item.remedy or "change the file, or add a node that can run it"
+            hint = item.remedy or "change the file, or add a node that can run the workload"
             return render.fail(error(Code.NO_NODE_FOR_APPLICATION, **detail, hint=hint))
     return Exit.DONE
 
@@ -229,7 +233,7 @@ def _nodes(item: ChangeView) -> str:
 
 
 def _what(item: ChangeView) -> str:
-    waits = f"others wait: {item.reason}" if item.nodes and item.reason else item.reason
+    waits = f"the other replicas are pending: {item.reason}" if item.nodes and item.reason else item.reason
     access = f"host access: {', '.join(item.privileges)}" if item.privileges else ""
     return "; ".join(filter(None, (item.detail, item.order, access, waits))) or "-"
 

@@ -12,7 +12,7 @@ from swarmlet.errors import usage_error
 from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
 
-_FORM = "write one NAME=VALUE a line"
+_FORM = "write one NAME=VALUE per line"
 _MEND = "correct the file, then run the same command again"
 
 

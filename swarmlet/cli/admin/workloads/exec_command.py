@@ -49,10 +49,10 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
         hint = f"stratoswarm exec -it {args.workload} -- sh"
         raise usage_error("stratoswarm exec needs a command", hint)
     if args.tty and not (sys.stdin.isatty() and sys.stdout.isatty()):
-        hint = "leave -t out when input or output is a file or a pipe"
-        raise usage_error("-t needs a terminal here", hint)
+        hint = "remove -t when the input or output is a file or a pipe"
+        raise usage_error("-t requires a terminal", hint)
     if not args.interactive and has_waiting_data():
-        render.warn("the command does not get this standard input; add  -i  for that")
+        render.warn("standard input is not passed to the command; to pass it, add  -i")
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     request = ExecRequest(
         command=command, terminal=terminal_size() if args.tty else None, replica=args.replica

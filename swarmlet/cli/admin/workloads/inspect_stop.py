@@ -26,7 +26,7 @@ from swarmlet.model.workload import privileges_of
 def add_inspect(parser: Parser) -> None:
     """Add the options of ``inspect``."""
     add_common(parser)
-    parser.add_argument("workload", help="name, id or an unambiguous prefix")
+    parser.add_argument("workload", help="the name or ID (a unique prefix is enough)")
     add_output(parser)
     parser.set_defaults(run=inspect)
 
@@ -59,7 +59,10 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     words += ["EPOCH", "VERSION"] if item.assignments else []
     legends.explain(render, [*words, "points"] if item.placement and is_wide else words)
     if not is_wide and any(decision.scores for decision in item.placement):
-        render.say(f"why these nodes:  stratoswarm why {item.name};  the score of each node:  -o wide")
+        render.say(
+            f"to see why these nodes were chosen:  stratoswarm why {item.name};  for each node's score, "
+            "add  -o wide"
+        )
     return Exit.DONE
 
 
@@ -91,7 +94,10 @@ def _backups(item: WorkloadView) -> list[tuple[str, str]]:
     if not policy:
         return []
     folder = f"{policy.folder} of {policy.node}" if policy.node else policy.folder
-    times = f"at {policy.schedule} ({policy.timezone}) to the folder {folder}, which keeps {policy.keep}"
+    times = (
+        f"at {policy.schedule} ({policy.timezone}) to the host folder {folder}, keeping the last "
+        f"{policy.keep}"
+    )
     parts = (policy.schedule and times, policy.command and f"first runs {' '.join(policy.command)}")
     return [("backups", "; ".join(text for text in parts if text) or "-")]
 
@@ -102,12 +108,12 @@ def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
     if not pulled:
         return []
     # An adoption and a restore pin an image too, and ask no registry.
-    when = "pinned as of" if pulled.digest else "its registry was asked at"
+    when = "pinned as of" if pulled.digest else "last checked for updates at"
     asked = f"{when} {instant(pulled.checked_ms)}" if pulled.checked_ms else ""
     image = ", ".join(filter(None, (pulled.digest and f"sha256:{pulled.digest[:12]}", asked)))
     is_waiting = item.update is not None and item.update.opens_ms is not None
     is_refused = pulled.tried not in {"", pulled.digest} and not is_waiting
-    refused = f"not sha256:{pulled.tried[:12]} again, which was rolled back" if is_refused else ""
+    refused = f"skipping sha256:{pulled.tried[:12]}, which was rolled back" if is_refused else ""
     times = "; ".join(filter(None, (f"at {pulled.every} ({pulled.timezone})", refused, pulled.trouble)))
     return [*([("image", image)] if image else ()), *([("pulls", times)] if pulled.every else ())]
 
@@ -123,12 +129,13 @@ def _exit(item: WorkloadView) -> str:
     never_ran = item.state is WorkloadState.FAILED and not any(
         replica.restarts for replica in item.assignments
     )
-    return "none, it failed to start" if never_ran else "-"
+    return "none, the workload failed to start" if never_ran else "-"
 
 
 def _show_placement(decision: PlacementView, render: Renderer, *, with_points: bool) -> None:
     render.out(
-        f"replica {decision.replica}: {'on ' + decision.node if decision.node else 'waits, no node fits'}"
+        f"replica {decision.replica}: "
+        f"{'on ' + decision.node if decision.node else 'pending, no suitable node'}"
     )
     for score in decision.scores if with_points else ():
         parts = ", ".join(f"{legends.score_part(key)} {value:+.2f}" for key, value in score.parts.items())
@@ -140,7 +147,7 @@ def _show_placement(decision: PlacementView, render: Renderer, *, with_points: b
 def add_stop(parser: Parser) -> None:
     """Add the options of ``stop``."""
     add_common(parser)
-    parser.add_argument("workload", nargs="*", help="name, id or an unambiguous prefix")
+    parser.add_argument("workload", nargs="*", help="the name or ID (a unique prefix is enough)")
     add_app(parser, "stop all workloads of")
     parser.add_argument("--no-wait", action="store_true", help="do not wait until the workload has stopped")
     parser.set_defaults(run=stop)
@@ -151,7 +158,7 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not args.workload and not args.app:
         raise usage_error(
             "no workload or app was given to stop",
-            "stratoswarm stop NAME,  or  stop --app APP  for all of it",
+            "stratoswarm stop NAME,  or  stop --app APP  for a whole app",
         )
     items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]
@@ -166,7 +173,9 @@ def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> No
         item = api.workloads.stop(name)
     except NotFoundError as unknown:
         if any(one.spec.app == name for one in api.workloads.list().items):
-            unknown.fields["instead"] = f"{name} is an app; to stop all of it:  stratoswarm stop --app {name}"
+            unknown.fields["instead"] = (
+                f"{name} is an app; to stop all its workloads:  stratoswarm stop --app {name}"
+            )
         raise
     if not args.no_wait and not wait.is_over(item):
         limit = item.spec.stop_grace_s + wait.PLACE_S

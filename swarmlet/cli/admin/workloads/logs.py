@@ -32,8 +32,8 @@ _LOOK_S = 0.5
 def add_logs(parser: Parser) -> None:
     """Add the options of ``logs``."""
     add_common(parser)
-    parser.add_argument("workload", nargs="?", help="name, id or an unambiguous prefix")
-    add_app(parser, "show the output of all workloads of")
+    parser.add_argument("workload", nargs="?", help="the name or ID (a unique prefix is enough)")
+    add_app(parser, "show the logs of all workloads of")
     add_range(parser)
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="show only this replica (default: all of them)"
@@ -49,7 +49,7 @@ def add_range(parser: Parser) -> None:
     """Add the options that say which part of an output to show."""
     parser.add_argument("--follow", "-f", action="store_true", help="follow the logs")
     parser.add_argument(
-        "--tail", "-n", type=_tail, metavar="N", help="start with the last N lines, of each replica"
+        "--tail", "-n", type=_tail, metavar="N", help="show only the last N lines of each replica"
     )
     parser.add_argument(
         "--since",
@@ -62,7 +62,7 @@ def add_range(parser: Parser) -> None:
 def add_node_logs(parser: Parser) -> None:
     """Add the options of ``nodes logs``."""
     add_common(parser)
-    parser.add_argument("node", help="name, id or an unambiguous prefix")
+    parser.add_argument("node", help="the name or ID (a unique prefix is enough)")
     add_range(parser)
     parser.set_defaults(run=node_logs)
 
@@ -81,11 +81,11 @@ def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return _of_apps(args, api, render)
     if args.app or not args.workload:
         detail = (
-            "--app takes no name, --replica or --previous"
+            "--app cannot be combined with a workload name, --replica or --previous"
             if args.app
             else "no workload or app was given to show logs for"
         )
-        raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for all of it")
+        raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for a whole app")
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     if args.previous:
         return _previous(args, api, render)
@@ -93,7 +93,7 @@ def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if args.replica is not None or workload is None:
         _show_replicas(args, api, workload, render)
     elif workload.state in FINISHED and not workload.assignments:
-        render.say(f"{workload.name} wrote nothing: it is {workload.state} and never ran")
+        render.say(f"{workload.name} has no logs: it is {workload.state} and never ran")
     elif _show_replicas(args, api, workload, render) and args.tail != 0:
         render.say(_why_silent(workload, args.since))
     return Exit.DONE
@@ -138,7 +138,7 @@ def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def _why_silent(workload: WorkloadView, since: str | None) -> str:
     """Return the message for a workload without output."""
-    silent = "wrote nothing" if workload.state in FINISHED else "has written nothing so far"
+    silent = "has no logs" if workload.state in FINISHED else "has no logs yet"
     since = "" if since is None else f" since {since}"
     why = f": {workload.reason}" if workload.reason else ""
     return f"{workload.name} {silent}{since}; its state is {workload.condition or workload.state}{why}"
@@ -147,7 +147,10 @@ def _why_silent(workload: WorkloadView, since: str | None) -> str:
 def _previous(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the output of a replica that has ended."""
     if args.follow or args.timestamps or args.since is not None:
-        detail = "--previous shows the whole log of a replica that has exited; it takes no -f, -t or --since"
+        detail = (
+            "--previous shows the whole log of a replica that has exited, so it cannot be combined with -f, "
+            "-t or --since"
+        )
         raise usage_error(detail, f"stratoswarm logs --previous {args.workload}")
     if _show_text(api, args.workload, {"previous": "true", **_query(args)}, render):
         render.say(f"there are no logs; for the workload's status, run  stratoswarm inspect {args.workload}")

@@ -41,7 +41,7 @@ def add_port_forward(parser: Parser) -> None:
         "--replica", type=whole, metavar="N", help="the replica to use (default: the first healthy one)"
     )
     parser.add_argument(
-        "--address", default="127.0.0.1", help="address to listen on here (default: 127.0.0.1)"
+        "--address", default="127.0.0.1", help="the local address to listen on (default: 127.0.0.1)"
     )
     parser.set_defaults(run=port_forward)
 
@@ -63,7 +63,7 @@ def port_forward(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     with _listener_for(args, local, port, item, api, render) as listener:
         address = Address(*listener.getsockname()[:2])
         target = f"port {port}" if port else "the port"
-        render.say(f"{address} leads to {target} of {item.name}; end it with Ctrl+C")
+        render.say(f"forwarding {address} to {target} of {item.name}; press Ctrl+C to stop")
         forward_all(listener, connect, render.say)
 
 
@@ -89,9 +89,9 @@ def _own_port(item: WorkloadView) -> int | None:
     named = sorted({mapping.port for mapping in item.spec.ports if mapping.port})
     if len(named) == 1:
         return named[0]
-    problem = f"has the ports {', '.join(map(str, named))}" if named else "names no port of its own"
+    problem = f"has the ports {', '.join(map(str, named))}" if named else "does not declare a port"
     hint = f"stratoswarm port-forward {item.name} {named[0] if named else 'PORT'}"
-    raise usage_error(f"{item.name} {problem}: say which one", hint)
+    raise usage_error(f"{item.name} {problem}: specify the port to forward", hint)
 
 
 def _with_own(failure: SwarmletError, name: str, local: int | None) -> SwarmletError:
@@ -122,7 +122,7 @@ def _listener_for(  # noqa: PLR0913, PLR0917 - what was asked, and whom to ask
         holder = f" by {item.name} itself" if itself else holder_of(wanted, args.address)
         if args.ports is None:
             render.say(
-                f"port {wanted} of this machine is taken{holder}: another local port is forwarded instead"
+                f"port {wanted} of this machine is in use{holder}, so another local port is used instead"
             )
             return _listener(args.address, 0)
         if itself:

@@ -33,7 +33,7 @@ def add_ps(parser: Parser) -> None:
         "--watch",
         "-w",
         action="store_true",
-        help="refresh the list whenever it changes",
+        help="keep refreshing the list as it changes",
     )
     add_app(parser, "show only the workloads of")
     add_output(parser)

@@ -22,7 +22,8 @@ def add_rebalance(parser: Parser) -> None:
     parser.add_argument(
         "workload",
         nargs="*",
-        help="name, id or an unambiguous prefix (default: all that run with  --restart always)",
+        help="the workloads to move, by name, ID or a unique prefix (default: all that run with  --restart "
+        "always)",
     )
     parser.set_defaults(run=rebalance)
 
@@ -48,8 +49,8 @@ def _services(api: Api, render: Renderer) -> list[str]:
     others = len(workloads) - len(services)
     if others:
         render.say(
-            f"{others} workload(s) that run once stay where they are; to move one, which starts it from the"
-            " beginning: stratoswarm rebalance NAME"
+            f"{others} workload(s) that run only once were not moved; to move one, which restarts it from "
+            "the beginning: stratoswarm rebalance NAME"
         )
     return services
 

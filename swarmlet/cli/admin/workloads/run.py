@@ -30,8 +30,8 @@ _WHILE_ATTACHED = LogsPolicy(keep_s=600)
 #: Seconds for the output of a workload that was stopped to arrive.
 _LAST_WORDS_S = 10.0
 _NO_INPUT = (
-    "the workload does not get this command's standard input. Bring the data as a file with  --file PATH,"
-    "  or pipe it into a workload that runs:  stratoswarm exec -i NAME -- COMMAND"
+    "standard input is not passed to the workload. Upload the data as a file with  --file PATH,  or pipe it "
+    "into a running workload:  stratoswarm exec -i NAME -- COMMAND"
 )
 
 
@@ -45,11 +45,13 @@ def add_run(parser: Parser) -> None:
     parser.add_argument(
         "--like",
         metavar="APP/SERVICE",
-        help="run the command with the image, variables, volumes and network of this service, and with this "
-        "input and terminal, as  docker compose run --rm  does",
+        help="run the command interactively with the image, variables, volumes and network of this service, "
+        "like  docker compose run --rm",
     )
     parser.add_argument(
-        "--no-deps", action="store_true", help="with --like: start and wait for no other service"
+        "--no-deps",
+        action="store_true",
+        help="with --like: do not start or wait for the service's dependencies",
     )
     parser.add_argument("--no-tty", "-T", action="store_true", help="with --like: do not allocate a terminal")
     parser.add_argument(
@@ -157,7 +159,7 @@ def _followed(  # noqa: PLR0913 - a workload, the options, and how long to wait
             item = wait.after_first_moments(api, item) if may_miss_file else item
     except KeyboardInterrupt:
         _show_submitted(item, args.output, render)
-        render.say(f"{item.name} keeps running; to stop it, stratoswarm stop {item.name}")
+        render.say(f"{item.name} keeps running; to stop it: stratoswarm stop {item.name}")
         raise
     except SwarmletError:
         _show_submitted(item, args.output, render)  # the cluster accepted it, so print its name
@@ -181,10 +183,13 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
     waits = "--attach" if args.attach else "--wait" if args.wait else ""
     if waits and args.schedule is not None:
         detail = f"{waits} waits for the workload to finish, and a scheduled workload never does"
-        raise usage_error(detail, f"leave {waits} out; stratoswarm ps  shows the next run")
+        raise usage_error(detail, f"remove {waits}; stratoswarm ps  shows the next run")
     if args.attach and (args.detach or args.output != "table"):
         other = "--detach" if args.detach else "--output"
-        raise usage_error(f"--attach prints the workload's output, and {other} would not", "leave one out")
+        raise usage_error(
+            f"--attach prints the workload's output, so it cannot be combined with {other}",
+            "remove one of them",
+        )
 
 
 def _attached(  # noqa: PLR0913 - as _followed

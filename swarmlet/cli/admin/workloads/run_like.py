@@ -30,7 +30,11 @@ def run_like(args: argparse.Namespace, api: Api, render: Renderer, options: list
                 f"{option.option_strings[0]} cannot be combined with --like, which takes that setting"
                 " from the service"
             )
-            raise usage_error(detail, "leave it out; --env, --env-file, --user and --entrypoint work")
+            raise usage_error(
+                detail,
+                "remove the option; only --env, --env-file, --user and --entrypoint can override the "
+                "service's settings",
+            )
     has_terminal = sys.stdin.isatty() and sys.stdout.isatty() and not args.no_tty
     request = OneOffRequest(
         command=(*filter(None, [args.image]), *args.rest),

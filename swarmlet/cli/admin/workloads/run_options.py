@@ -44,19 +44,20 @@ def add_options(parser: Parser) -> None:
         "image",
         nargs="?",
         type=_pasted,
-        help="container image; to run a process give  -- COMMAND...  instead",
+        help="the container image; to run a process instead, use  -- COMMAND...",
     )
     add(
         "--python",
         metavar="SCRIPT",
-        help="run this script, zipapp or folder with a __main__.py on the Python of the nodes; put its "
-        "arguments after  --; - reads it from standard input",
+        help="run this script, zipapp or folder with a __main__.py, using the nodes' Python; put its "
+        "arguments after  --; - reads the script from standard input",
     )
     add(
         "--requirements",
         **_MANY,
         metavar="FILE|PACKAGE",
-        help="Python packages to install: a requirements.txt, or one such as smbus2==0.5.0 (repeat for more)",
+        help="Python packages to install: a requirements.txt, or a package such as smbus2==0.5.0 (repeat "
+        "for more)",
     )
     add(
         "--python-version",
@@ -106,7 +107,7 @@ def add_options(parser: Parser) -> None:
         "--env-file",
         **_MANY,
         metavar="FILE",
-        help="set environment variables from a file, one KEY=VALUE a line",
+        help="set environment variables from a file, with one KEY=VALUE per line",
     )
     add(
         "--restart",
@@ -124,7 +125,8 @@ def add_options(parser: Parser) -> None:
     add(
         "--source",
         metavar="PATH",
-        help="a program from this machine: a file, or a folder to run in, as in --source app -- ./start.sh",
+        help="upload a local program to run: a file, or a folder to run the command in, as in --source app "
+        "-- ./start.sh",
     )
     add(
         "--file",
@@ -137,7 +139,7 @@ def add_options(parser: Parser) -> None:
         "--port",
         type=whole,
         metavar="PORT",
-        help="the port on which the workload listens (SWARM_PORT); to open it to others see --publish",
+        help="the port on which the workload listens (SWARM_PORT); to expose the port, use --publish",
     )
     add(
         "--publish",
@@ -163,15 +165,20 @@ def add_options(parser: Parser) -> None:
         dest="container.entrypoint",
         type=_entrypoint,
         metavar="PROGRAM",
-        help="the program that a container runs in place of its image's entrypoint and command",
+        help="override the image's entrypoint and command with this program",
     )
-    add("--user", "-u", metavar="UID[:GID]", help="the user of a container; root needs a node that allows it")
+    add(
+        "--user",
+        "-u",
+        metavar="UID[:GID]",
+        help="the user to run the container as; root requires a node that allows it",
+    )
     add(
         "--tmpfs",
         dest="scratch",
         **_MANY,
         metavar="DIR[:size=SIZE]",
-        help="a directory in memory to which a container may write (repeat for more)",
+        help="mount a writable in-memory directory in the container (repeat for more)",
     )
     add(
         "--stop-signal",
@@ -199,7 +206,7 @@ def add_options(parser: Parser) -> None:
         dest="resources.gpus",
         type=gpus,
         metavar="N",
-        help="how many GPUs each replica has to itself (default: 0)",
+        help="the number of dedicated GPUs for each replica (default: 0)",
     )
     add(
         "--secret",
@@ -235,7 +242,7 @@ def add_options(parser: Parser) -> None:
         **_MANY,
         type=_folder,
         metavar="NAME:PATH",
-        help="mount a shared host folder in the container; :ro makes it read-only (repeat for more)",
+        help="mount a host folder in the container; :ro makes it read-only (repeat for more)",
     )
     _add_times(parser)
     add(
@@ -264,28 +271,29 @@ def _add_purpose(parser: Parser) -> None:
     mode.add_argument(
         "--mode",
         choices=[str(one) for one in Mode],
-        help="how to run the workload: as a service, a batch of tasks, a daemon (on every node, as"
-        " --global), a singleton that never runs twice, or by a schedule (default: --restart decides)",
+        help="how to run the workload: as a service, a batch of tasks, a daemon (on every node, like "
+        "--global), a singleton (never two copies at once), or on a schedule (default: depends on "
+        "--restart)",
     )
     mode.add_argument(
         "--global",
         dest="mode",
         action="store_const",
         const="daemon",
-        help="run one replica on every node that fits, also on nodes that join later",
+        help="run one replica on every matching node, including nodes that join later",
     )
     mode.add_argument(
-        "--count", **_COUNT, help="run a batch of N tasks; each finds its number in SWARM_INDEX"
+        "--count", **_COUNT, help="run a batch of N tasks; each task gets its index in SWARM_INDEX"
     )
     add("--parallel", **_COUNT, help="how many tasks to run at a time (default: as many as fit)")
-    add("--retries", **_COUNT, help="how often to run a failed task again (default: 0)")
+    add("--retries", **_COUNT, help="how many times to retry a failed task (default: 0)")
     add("--deadline", dest="deadline_s", **_TIME, help="the time limit after which a task fails")
     add(
         "--outputs",
         **_MANY,
         metavar="PATH",
-        help="a file or folder that the node keeps after a task exits, for  stratoswarm cp  (repeat for"
-        " more)",
+        help="a file or folder to keep after a task exits, so that you can download it with  stratoswarm "
+        "cp  (repeat for more)",
     )
     add(
         "--outputs-keep",
@@ -344,7 +352,7 @@ def _add_health(parser: Parser) -> None:
         "--health-service",
         dest="health.service",
         metavar="NAME",
-        help="the service that --health-grpc asks about",
+        help="the gRPC service name that --health-grpc checks",
     )
     add(
         "--health-cmd",
@@ -390,7 +398,7 @@ def parse_memory(text: str) -> int:
     """
     size = in_units(text, _MEGABYTES)
     if size is None:
-        detail = f"--memory {text[:40]!r} is not a size: digits, then m or g"
+        detail = f"--memory {text[:40]!r} is not a size: use a number followed by m or g"
         raise usage_error(detail, "--memory 256m, --memory 1g")
     return int(size)
 
@@ -403,7 +411,8 @@ def gpus(text: str) -> int:
     """
     if re.match(r"all\Z|\W*(device|count)=", text):
         raise argparse.ArgumentTypeError(
-            f"{text[:40]!r} is not a number. Nodes choose among their free GPUs, so say how many: --gpus 1"
+            f"{text[:40]!r} is not a number. Each node chooses which of its free GPUs to use, so specify "
+            "only how many: --gpus 1"
         )
     return whole(text)
 
@@ -430,7 +439,7 @@ def _restart(text: str) -> str:
     policy, colon, times = text.lower().partition(":")
     if colon and policy == "on-failure":
         raise usage_error(
-            "--restart does not accept a number of retries", f"--retries {times[:10] or 'N'}  in its place"
+            "--restart does not accept a number of retries", f"use  --retries {times[:10] or 'N'}  instead"
         )
     return RESTARTS.get(text.lower(), text.lower())
 
@@ -490,7 +499,8 @@ def _volume(text: str) -> Volume:
         )
         if source.startswith("/") and target:
             hint = (
-                f"for a folder of the node, run  swarmlet share {shlex.quote(source)}  there, which prints"
-                f" its name, and write  --folder {shlex.quote(f'NAME:{target}')}  Or:  {hint}"
+                f"to mount a host folder, run  swarmlet share {shlex.quote(source)}  on the node, which "
+                f"prints the folder's name, and then use  --folder {shlex.quote(f'NAME:{target}')}  Or:  "
+                f"{hint}"
             )
         raise usage_error(f"--volume {fault}", hint) from None

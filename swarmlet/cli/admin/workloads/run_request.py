@@ -46,7 +46,9 @@ def build_request(
     }
     _add_scratch(fields, args.scratch, warn)
     for path in (path for path in args.outputs or () if "," in path):
-        warn(f"--outputs {path} is one path with a comma in its name; repeat --outputs for several")
+        warn(
+            f"--outputs {path} is read as one path that contains a comma; repeat --outputs for several paths"
+        )
     fields |= _secrets(args)
     fields |= _steps(args.before, kind)
     if args.count is not None:
@@ -58,7 +60,7 @@ def build_request(
     elif args.domains:
         fields.setdefault("mode", Mode.SERVICE)
     if "health" in fields and not {"http", "tcp", "grpc", "command"} & fields["health"].keys():
-        detail = "the options give times for a health check, but no health check"
+        detail = "health check timing options were given without a health check"
         raise usage_error(detail, "--health-http /healthz, --health-tcp or --health-cmd")
     return with_domain_ports(msgspec.convert(fields, SubmitRequest))
 
@@ -66,25 +68,32 @@ def build_request(
 def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
     """Refuse arguments that name no program, or several."""
     if [descriptor_of(path) for path in (args.python or "", *args.env_file)].count(0) > 1:
-        raise usage_error("standard input is named twice", "put the script or the variables in a file")
+        raise usage_error(
+            "standard input can be used for only one option", "put the script or the variables in a file"
+        )
     if args.python is None and (args.requirements or args.python_version):
         option = "--requirements" if args.requirements else "--python-version"
-        raise usage_error(f"{option} is for Python programs", "--python SCRIPT")
+        raise usage_error(f"{option} applies only to Python programs", "--python SCRIPT")
     if args.python is not None and args.image is not None:
         words = shlex.join((args.image, *command))
-        detail = f"--python {args.python} needs no image, and its arguments go after  --"
+        detail = (
+            f"--python {args.python} cannot be combined with an image; put the script's arguments after  --"
+        )
         raise usage_error(detail, f"stratoswarm run --python {args.python} -- {words}")
     if args.source is not None and (args.image is not None or args.python is not None):
-        detail = f"--source {args.source} is a program, and the command names a second program"
+        detail = (
+            f"--source {args.source} is the program to run, so it cannot be combined with an image or "
+            "--python"
+        )
         raise usage_error(detail, "--file PATH:TARGET  uploads more files")
     if not (command or args.python or args.image or args.source):
         raise usage_error(
-            "the command names nothing to run", "stratoswarm run -- COMMAND..., or  stratoswarm run IMAGE"
+            "no image or command was given to run", "stratoswarm run -- COMMAND..., or  stratoswarm run IMAGE"
         )
     if args.image is not None and _is_script(args.image):
         option = "--python" if args.image.endswith(".py") else "--source"
         hint = f"stratoswarm run {option} {shlex.quote(args.image)}"
-        raise usage_error(f"{args.image} is a local file, but the command expects an image", hint)
+        raise usage_error(f"{args.image} is a local file, but an image name is expected here", hint)
 
 
 def _is_script(image: str) -> bool:

@@ -26,7 +26,7 @@ from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
-_WORKLOAD = "name, id or an unambiguous prefix"
+_WORKLOAD = "the name or ID (a unique prefix is enough)"
 
 
 def _add_waiting(parser: Parser) -> None:
@@ -87,7 +87,7 @@ def add_restart(parser: Parser) -> None:
     """Add the options of ``restart``."""
     add_common(parser)
     parser.add_argument("workload", nargs="*", help=_WORKLOAD)
-    add_app(parser, "restart, one after the other, all services of")
+    add_app(parser, "do a rolling restart of all services of")
     _add_waiting(parser)
     parser.set_defaults(run=restart)
 
@@ -95,7 +95,7 @@ def add_restart(parser: Parser) -> None:
 def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Replace every replica by a new one, as an update does: a few at a time."""
     if not args.workload and not args.app:
-        hint = "stratoswarm restart NAME,  or  restart --app APP  for all of it"
+        hint = "stratoswarm restart NAME,  or  restart --app APP  for a whole app"
         raise usage_error("no workload or app was given to restart", hint)
     members = applications.in_start_order(args.app, api)
     services = {item.name: item for item in members if not ends_by_itself(item.spec)}
@@ -205,18 +205,20 @@ def _status(item: WorkloadView) -> str:
     """Return the progress of an update in one line."""
     update, stuck = item.update, f"; {stayed(item)}" if item.stuck else ""
     if update is None:
-        return f"{item.name} runs its first version{stuck}"
+        return f"{item.name} is running its first version{stuck}"
     if update.opens_ms:
-        begun = f"; {update.updated} of {update.wanted} replicas have it" if update.updated else ""
-        hint = f"stratoswarm update resume {item.name}  begins at once"
+        begun = f"; {update.updated} of {update.wanted} replicas are updated" if update.updated else ""
+        hint = f"stratoswarm update resume {item.name}  starts the update now"
         return f"{item.name}: {in_window(update)}{begun}{stuck}; {hint}"
     progress = f"{update.updated} of {update.wanted} replicas have version {update.version}"
     since = f"since {instant(update.since_ms)}"
     failed = "" if update.failed is None else f"; {why_taken_back(item.name, update)}"
     words = {
         Phase.SETTLED: f"{item.name} runs version {update.version} {since}",
-        Phase.CANARY: f"{item.name} tries version {update.version}: {progress}, {since}",
-        Phase.ROLLING: f"{item.name} becomes version {update.version}: {progress}, {since}",
+        Phase.CANARY: (
+            f"{item.name} is testing version {update.version} on canary replicas: {progress}, {since}"
+        ),
+        Phase.ROLLING: f"{item.name} is updating to version {update.version}: {progress}, {since}",
         Phase.REVERTING: f"{item.name} is rolling back to version {update.version}: {progress}, {since}",
         Phase.PAUSED: f"the update of {item.name} is paused: {progress}, {since}",
     }[update.phase]
@@ -243,15 +245,15 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         item = api.workloads.retry(name) if args.failed else api.workloads.trigger(name)
         replica = next((replica for replica in item.assignments if replica.state not in TERMINAL), None)
         if args.failed:
-            when = f"runs its failed tasks again; {item.succeeded} of {item.wanted} have succeeded"
+            when = f"is retrying its failed tasks; {item.succeeded} of {item.wanted} have succeeded"
         elif ends_by_itself(item.spec):
             when = "runs again"
         elif replica is None:
-            when = "runs as soon as a node can run it"
+            when = "will run as soon as a suitable node is available"
         elif replica.node_state is not NodeState.READY:
-            when = f"runs as soon as {replica.node} is back, which is {replica.node_state}"
+            when = f"will run as soon as {replica.node} is back; that node is {replica.node_state}"
         elif replica.state is AssignmentState.RUNNING:
-            when = f"runs again on {replica.node} when the current run has finished"
+            when = f"will run again on {replica.node} when the current run has finished"
         else:
             when = f"runs now on {replica.node}"
         render.out(f"{item.name} {when}")
@@ -263,7 +265,7 @@ def trigger(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_migrate(parser: Parser) -> None:
     """Add the options of ``migrate``."""
     add_common(parser)
-    parser.add_argument("workload", help=f"{_WORKLOAD}; or an app that runs together")
+    parser.add_argument("workload", help=f"{_WORKLOAD}; or an app whose services run together on one node")
     parser.add_argument("--to", required=True, metavar="NODE", help="the node to move the replica to")
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="the replica to move (needed if there are several)"
@@ -285,7 +287,7 @@ def migrate(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     request = MigrateRequest(node=args.to, replica=args.replica, leave_volumes=args.leave_volumes)
     item = api.workloads.migrate(args.workload, request)
     if args.detach:
-        render.out(f"{item.name} moves to {args.to}")
+        render.out(f"{item.name} is moving to {args.to}")
         return Exit.DONE
     policy = item.spec.update
     limit = wait.PLACE_S + policy.deadline_s + policy.healthy_for_s + item.spec.stop_grace_s
@@ -313,7 +315,7 @@ def _moves_with_volumes(args: argparse.Namespace, api: Api, render: Renderer) ->
     transfers.warn_of_folders((one for one in items if args.workload in {one.name, one.spec.app}), render)
     job = transfers.begin_move(api, args.to, args.workload, args.replica)
     if job is not None and args.detach:
-        render.out(f"{args.workload} moves to {args.to}")
+        render.out(f"{args.workload} is moving to {args.to}")
     elif job is not None:
         render.out(transfers.follow(api, render, job, limit_s).stage)
     return job is not None

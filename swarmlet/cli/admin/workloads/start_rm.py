@@ -76,7 +76,8 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             render.say(f"deleted {_listed(volumes)}")
         if kept:
             render.say(
-                f"its data stays in {_listed(kept)}; to delete that too:  stratoswarm rm {name} --volumes"
+                f"the data is kept in {_listed(kept)}; to delete the data too:  stratoswarm rm {name} "
+                "--volumes"
             )
 
     return with_each(args.app, remove_one, render)

@@ -59,7 +59,7 @@ def top(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         if items and args.output in {"table", "wide"}:
             legends.explain(render, ["LIMIT"])
         for node, why in current.silent.items():
-            render.warn(f"{node} reports no usage: {why}")
+            render.warn(f"no usage data from {node}: {why}")
 
     show_updates(measure, show, again=args.output == "table" and sys.stdout.isatty(), render=render)
     return Exit.DONE

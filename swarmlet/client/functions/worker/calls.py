@@ -16,8 +16,8 @@ from .wire import Form, Kind
 #: Seconds after which the calls of a chunk that have not begun go back to the client.
 _CHUNK_S: Final = 0.25
 _NOT_LOADED: Final = (
-    "this came of unpickling the function with the globals that it uses: create the object at fault in an"
-    " initializer, or give its class a  __reduce__"
+    "this error occurred while unpickling the function and the globals that it uses: create the failing "
+    "object in an initializer, or give its class a  __reduce__"
 )
 
 

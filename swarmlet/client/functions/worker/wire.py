@@ -173,11 +173,11 @@ def authenticate(stream: Stream, key: str, *, is_client: bool) -> None:
     stream.flush()
     expected = hmac.digest(key.encode(), peer_role + own + peer, "sha256")
     if not hmac.compare_digest(_exactly(stream, len(expected)), expected):
-        raise ConnectionError("another program has answered")
+        raise ConnectionError("another program responded instead of the worker")
 
 
 def _exactly(stream: Stream, size: int) -> bytes:
     data = stream.read(size)
     if len(data) < size:
-        raise ConnectionError("the connection has ended")
+        raise ConnectionError("the connection was closed")
     return data

@@ -33,7 +33,11 @@ def caddy_routes(containers: Mapping[str, Container]) -> Iterator[Route]:
             route = route.guarded("label_file") if "label_file" in container.keys else route
             for host, rest in _addresses(text_of(addresses)):
                 at_host = route._replace(host=host or None)
-                yield at_host.refused("its address is more than a name") if rest or not host else at_host
+                yield (
+                    at_host.refused("the site address is not a plain host name")
+                    if rest or not host
+                    else at_host
+                )
 
 
 def _addresses(text: str) -> Iterator[tuple[str, str]]:
@@ -49,7 +53,7 @@ def _with_directives(route: Route, directives: Mapping[str, Value]) -> Route:
             return route._replace(priority=ABOVE_ALL).guarded(f"the directive {name[:63]}")
     match = re.match(_UPSTREAMS, " ".join(text_of(directives.get("reverse_proxy")).split()))
     if match is None:
-        return route.refused("it has no  reverse_proxy  such as {{upstreams 80}}")
+        return route.refused("the site has no  reverse_proxy  directive such as {{upstreams 80}}")
     path, below, scheme, port = match.groups("")
     return route._replace(
         path=path or "/",

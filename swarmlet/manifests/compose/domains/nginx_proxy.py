@@ -23,13 +23,19 @@ def nginx_routes(containers: Mapping[str, Container]) -> Iterator[Route]:
     guard = next(_guards(containers), "")
     for name, container in containers.items():
         if text_of(several := container.env.get("VIRTUAL_HOST_MULTIPORTS")) and several:
-            yield Route(name, several, "VIRTUAL_HOST_MULTIPORTS", "").refused("it is not read")
+            yield Route(name, several, "VIRTUAL_HOST_MULTIPORTS", "").refused(
+                "this variable is not supported"
+            )
         elif hosts := container.env.get("VIRTUAL_HOST"):
             route = _with_variables(Route(name, hosts, "VIRTUAL_HOST"), container)
             route = route.guarded(guard) if guard else route
             for host in re.findall(r"[^\s,]+", text_of(hosts)):
                 is_pattern = host.startswith("~") or host.endswith("*")
-                yield route.refused("it has a pattern") if is_pattern else route._replace(host=host)
+                yield (
+                    route.refused("wildcard and regex hosts are not supported")
+                    if is_pattern
+                    else route._replace(host=host)
+                )
 
 
 def _with_variables(route: Route, container: Container) -> Route:
@@ -40,11 +46,11 @@ def _with_variables(route: Route, container: Container) -> Route:
     if path.startswith("/"):
         route = route._replace(path=path, priority=len(path))
     elif path:
-        route = route.refused("VIRTUAL_PATH is a pattern")
+        route = route.refused("VIRTUAL_PATH is a pattern, which is not supported")
     if protocol.lower() not in _PROTOCOLS:
         route = route.refused(f"VIRTUAL_PROTO {protocol[:40]!r} is not http, https or grpc")
     if destination and destination != route.path:
-        route = route.refused("VIRTUAL_DEST changes the path")
+        route = route.refused("VIRTUAL_DEST rewrites the path, which is not supported")
     return route if access in {"", "external"} else route.guarded("NETWORK_ACCESS")
 
 

@@ -69,4 +69,6 @@ class Route(NamedTuple):
 
     def guarded(self, guard: str) -> Route:
         """Return the route behind something that no domain can keep."""
-        return self._replace(is_guarded=True, problem=f"{guard} is not kept, and may be its only protection")
+        return self._replace(
+            is_guarded=True, problem=f"{guard} is not supported, and may be the route's only protection"
+        )

@@ -68,9 +68,11 @@ def _checked(route: Route, container: Container, objection: Callable[[str, Domai
     except ValueError as why:
         return route.refused(why.fault if isinstance(why, WrongFormError) else str(why))
     if is_cut:
-        route = route.refused(f"{route.host}. ends with a dot, as if a variable were not set")
+        route = route.refused(f"{route.host}. ends with a dot, probably because a variable is not set")
     if not route.port and len(container.ports) > 1:
-        return route.refused(f"it names none of the ports {few([*map(str, container.ports)], 5)}")
+        return route.refused(
+            f"the route does not specify which of the ports {few([*map(str, container.ports)], 5)} to use"
+        )
     port = route.port or "".join(map(str, container.ports))
     if port and not (re.match(r"[0-9]{1,5}\Z", port) and 0 < int(port) < 65536):
         return route.refused(f"{port[:40]!r} is not a port")
@@ -92,7 +94,7 @@ def _without_redirects(routes: Sequence[Route]) -> list[Route]:
     """Leave out the routes that lead to HTTPS where another route says what is served there."""
     serving = [route for route in routes if not route.redirects]
     hosts, requests = {route.host for route in serving}, {*map(_requests, serving)}
-    problem = "it leads to HTTPS, where other routers may serve less"
+    problem = "the route only redirects to HTTPS, where other routers may serve fewer paths"
     return [
         route.refused(problem) if route.redirects and {route.host, None} & hosts else route
         for route in routes
@@ -109,9 +111,13 @@ def _without_rivals(routes: Sequence[Route], explicit: Collection[Requests]) -> 
 
     def rival(route: Route) -> str:
         if _requests(route) in explicit:
-            return f"an  x-domain  has {_shown(route)} already"
+            return f"an  x-domain  already serves {_shown(route)}"
         is_shared = len(ways[_requests(route)]) > 1
-        return f"{_shown(route)} also has another service, port or list of visitors" if is_shared else ""
+        return (
+            f"{_shown(route)} is also routed to another service or port, or with other allowed addresses"
+            if is_shared
+            else ""
+        )
 
     return [route.refused(rival(route)) for route in routes]
 
@@ -119,7 +125,7 @@ def _without_rivals(routes: Sequence[Route], explicit: Collection[Requests]) -> 
 def _without_excess(routes: Sequence[Route]) -> list[Route]:
     distinct = {(route.service, _requests(route)) for route in routes if not route.problem}
     counts = Counter(service for service, _ in distinct)
-    problem = f"a service may have {MOST_DOMAINS} domains"
+    problem = f"a service can have at most {MOST_DOMAINS} domains"
     return [route.refused(problem) if counts[route.service] > MOST_DOMAINS else route for route in routes]
 
 
@@ -131,7 +137,7 @@ def _without_exposing(routes: Sequence[Route], explicit: Collection[Requests]) -
         guard = guards.pop()
         for position, route in enumerate(settled):
             if not route.problem and _exposes(route, guard, explicit):
-                problem = f"it would serve {_shown(guard)} without the protection of {guard.source}"
+                problem = f"the route would serve {_shown(guard)} without the protection of {guard.source}"
                 settled[position] = route.refused(problem)
                 guards += [settled[position]] if route.visitors else []
     return settled

@@ -85,10 +85,10 @@ class _Labels:
     def _of_router(self, route: Route, options: _Options) -> Iterator[Route]:
         rule, service = text_of(options.get("rule")), text_of(options.get("service")).strip().lower()
         if service.endswith("@internal"):  # its guards protect no program of the file
-            yield route._replace(host="").refused(f"{service[:63]} is a part of Traefik")
+            yield route._replace(host="").refused(f"{service[:63]} is an internal service of Traefik")
             return
         if not rule.strip():
-            yield route._replace(host="").refused("it has no rule")
+            yield route._replace(host="").refused("the router has no rule")
             return
         priority = text_of(options.get("priority")).strip()
         is_number = re.match(r"-?[1-9][0-9]{0,18}\Z", priority)
@@ -96,20 +96,20 @@ class _Labels:
         route = self._with_service(self._with_middlewares(route, options), _own(service))
         matches = matches_of(rule)
         if not all(match.is_understood and match.host is not None for match in matches):
-            route = route.refused("its rule is more than Host() with PathPrefix() or Path()")
+            route = route.refused("only rules of Host() with PathPrefix() or Path() are supported")
         yield from (route._replace(host=match.host, path=match.path, exact=match.exact) for match in matches)
 
     def _with_middlewares(self, route: Route, options: _Options) -> Route:
         if "label_file" in self._containers[route.service].keys:
             return route.guarded("label_file")
         if other := next((key for key in options if key.partition(".")[0] not in _OF_ROUTER), None):
-            return route.guarded(f"its option {other[:63]}")
+            return route.guarded(f"the router option {other[:63]}")
         entry_points = set(_words(text_of(options.get("entrypoints"))))
         names = _words(text_of(options.get("middlewares")))
         for entry_point, before in self._of_entry_points:
             names += before[: _MOST_OPTIONS + 1] if entry_point in entry_points or not entry_points else ()
         if len(names) > _MOST_OPTIONS:
-            return route.guarded("its chain of middlewares")
+            return route.guarded("such a long chain of middlewares")
         has_tls = text_of(options.get("tls")).lower() in _TRUE or any(key[:4] == "tls." for key in options)
         for name in dict.fromkeys(map(_own, names)):
             middleware = self._middlewares.get(name, {})
@@ -125,15 +125,21 @@ class _Labels:
         """Return a route with the service, port and protocol behind the Traefik service ``name``."""
         own = self._services[route.service]
         if not name and len(own) > 1:
-            return route.refused("it names none of the several Traefik services of its container")
+            return route.refused(
+                "the container has several Traefik services, and the router does not specify one"
+            )
         if name and name not in own:
             if len(self._owners.get(name, ())) != 1:
-                return route.refused(f"its service {name[:63]} is not in the labels of exactly one service")
+                return route.refused(
+                    f"the Traefik service {name[:63]} must be defined in the labels of exactly one service"
+                )
             route = route._replace(service=self._owners[name][0])
         services = self._services[route.service]
         options = services[name] if name else next(iter(services.values()), {})
         if any(not key.startswith("loadbalancer.") or key.endswith(".url") for key in options):
-            return route.refused("its service is more than a port of the container")
+            return route.refused(
+                "only a Traefik service that forwards to a port of the container is supported"
+            )
         scheme = text_of(options.get(_SCHEME)).strip().lower() or "http"
         if scheme not in {*Upstream}:
             return route.refused(f"the scheme {scheme[:40]!r} is not http, https or h2c")

@@ -43,7 +43,7 @@ def _take(tokens: list[str], token: str) -> bool:
 
 def _require(condition: object) -> None:
     if not condition:
-        raise ValueError("the rule cannot be read")
+        raise ValueError("the rule cannot be parsed")
 
 
 def _any_of(tokens: list[str], depth: int) -> list[Match]:

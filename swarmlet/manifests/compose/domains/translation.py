@@ -38,7 +38,7 @@ def with_explicit(
     """Return a workload with the ``x-domain`` of its service; ``secrets`` are those of the file."""
     given = _given(container)
     if given[1:]:
-        faults.append(given[1].fault("x-domain and x-domains are the same: leave one of them out"))
+        faults.append(given[1].fault("x-domain and x-domains mean the same: remove one of them"))
     if not given:
         return workload
     named = [entry for entry in items_of(given[0]) if entry.content != ""]  # of a variable that is empty
@@ -84,11 +84,18 @@ def implied_domains(
     routes = [*islice(chain.from_iterable(read(containers) for read in readers), MOST_ROUTES + 1)]
     if len(routes) > MOST_ROUTES:
         lost.append(
-            _warning(routes[-1].refused(f"the file has more than {MOST_ROUTES} routes, so none does"))
+            _warning(
+                routes[-1].refused(
+                    f"the file has more than {MOST_ROUTES} routes, so no route becomes a domain"
+                )
+            )
         )
         return {}
     # A route that is not translated still guards its requests against those of other services.
-    routes = [route if route.service in wanted else route.refused("it is replaced") for route in routes]
+    routes = [
+        route if route.service in wanted else route.refused("the service is replaced by the cluster's proxy")
+        for route in routes
+    ]
     requests = {name: _request(workloads[name], networks_of[name]) for name in wanted}
     explicit = {*map(_requests, explicit_domains(workloads))}
     kept, dropped = choose(routes, containers, partial(_objection, requests), explicit)

@@ -9,25 +9,29 @@ from typing import Final
 from swarmlet.model.paths import is_in
 
 ENGINE: Final = (
-    "with the engine's socket it could do anything on the node. Instead,  ports  and  x-domain  publish"
-    " services,  stratoswarm ui  shows them, and  stratoswarm deploy --pull --every night  updates them"
+    "the container engine's socket would give the service full control of the node. Instead, publish "
+    "services with  ports  and  x-domain,  view them with  stratoswarm ui  and update them with  stratoswarm "
+    "deploy --pull --every night"
 )
-ZONE: Final = "does not set the node's time zone: write  TZ: Europe/Berlin  in  environment"
-_MEASURED: Final = "the cluster measures its nodes itself:  stratoswarm top, and its metrics for Prometheus"
+ZONE: Final = "does not give the container the node's time zone: set  TZ: Europe/Berlin  in  environment"
+_MEASURED: Final = (
+    "this system path is not available to containers. To monitor nodes, use  stratoswarm top  or the "
+    "cluster's Prometheus metrics"
+)
 _OF_ENGINE: Final = (
-    "these files belong to the engine:  stratoswarm logs  shows what workloads write, and  stratoswarm top "
-    " what they use"
+    "these files belong to the container engine. Instead, use  stratoswarm logs  for logs, and  stratoswarm "
+    "top  for resource usage"
 )
-_ORDINARY: Final = "is left out: every container has this device"
+_ORDINARY: Final = "is ignored: every container already has this device"
 #: Paths that containers do without, with what changes.
 LEFT_OUT: Final = {
     "/etc/localtime": ZONE,
     "/etc/timezone": ZONE,
-    "/run/dbus": "is left out: D-Bus, and with it Bluetooth, needs  stratoswarm deploy --privileged",
+    "/run/dbus": "is ignored: to use D-Bus, which Bluetooth needs, run  stratoswarm deploy --privileged",
     **dict.fromkeys(("/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"), _ORDINARY),
 }
 #: Paths that no container needs here: the node finds devices, and the kernel loads its own parts.
-NEEDLESS: Final = {"/run/udev": "devices", "/lib/modules": "parts of the kernel"}
+NEEDLESS: Final = {"/run/udev": "devices", "/lib/modules": "kernel modules"}
 #: Paths that only privileged containers get, with what takes their place.
 CLOSED: Final = {
     "/run/docker.sock": ENGINE,
@@ -36,7 +40,10 @@ CLOSED: Final = {
     "/var/lib/docker": _OF_ENGINE,
     "/var/lib/containers": _OF_ENGINE,
     "/var/lib/containerd": _OF_ENGINE,
-    "/dev": "containers get devices by  devices, and  shm_size  sets the size of /dev/shm",
+    "/dev": (
+        "/dev cannot be mounted. List single devices in  devices,  and set the size of /dev/shm with  "
+        "shm_size"
+    ),
     "/proc": _MEASURED,
     "/sys": _MEASURED,
 }

@@ -22,10 +22,15 @@ def obstacles(mounts: Mapping[str, Sequence[Mount]], paths: Paths) -> dict[str, 
     for service, mount, real in own:
         # A running container could exchange the path between the node's check and the engine's mount.
         around = (
-            f"{writer} may write to {source}, and could put a link in its place. Mount {source} here too"
+            f"{writer} can write to {source}, and could replace this path with a symlink. Mount {source} in "
+            "this service too"
             for (outer, writer), source in writers.items()
             if writer != service and real != outer and is_in(real, outer)
         )
-        why = next(around, "") if is_in(real, project) else f"{real} is outside the project. Move it there"
+        why = (
+            next(around, "")
+            if is_in(real, project)
+            else f"{real} is outside the project folder. Move it into the project"
+        )
         found[mount.source] = found.get(mount.source) or why
     return found

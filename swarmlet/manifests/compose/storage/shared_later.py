@@ -14,31 +14,32 @@ from swarmlet.model.volume_paths import is_shortened, name_of
 from swarmlet.model.volumes import FolderCopy
 
 _KEEPS_VOLUME: Final = (
-    "keeps its volume with the data in it, although a node shares {paths} now. To copy the data there and"
-    " use the folder from then on, deploy with  --use-shared"
+    "still uses its volume and the data in it, although a node now shares {paths}. To copy the data into the "
+    "host folder and switch to that folder, deploy with  --use-shared"
 )
 _WOULD_HIDE: Final = (
-    "the folder {path} would hide the volume {volume}, which {service} has used. To copy that into the"
-    " folder, deploy with  --use-shared  or use  --use-shared --no-copy {path}  to leave it in the volume"
+    "the host folder {path} would hide the data in the volume {volume}, which {service} has used. To copy "
+    "the data into the folder, deploy with  --use-shared  or, to leave the data in the volume, with  "
+    "--use-shared --no-copy {path}"
 )
 _HIDES_NESTED: Final = (
-    "the folder {path} lacks the data of the volume {volume}, which the app has at {at} now. To move that"
-    " data first, mount the exact folder where it belongs at {at}, share that folder too, and deploy with"
-    "  --use-shared  before you make this change. Or deploy with"
-    "  --use-shared --no-copy {path}  to go on without that data"
+    "the host folder {path} does not contain the data of the volume {volume}, which is now mounted at {at}. "
+    "To move that data before you make this change, mount the exact folder where the data belongs at {at}, "
+    "share that folder too, and deploy with  --use-shared  once. To continue without that data, deploy with  "
+    "--use-shared --no-copy {path}"
 )
 _HIDES_FILE: Final = (
-    "the folder {path} lacks what the app has written to {at}, which is in the volume {volume}. Copy it into"
-    " the folder with  stratoswarm cp {service}:{at} FILE  and then deploy with"
-    "  --use-shared --no-copy {path}  to use the folder"
+    "the host folder {path} does not contain what the app has written to {at}, which is in the volume "
+    "{volume}. Copy that file into the folder with  stratoswarm cp {service}:{at} FILE  and then deploy "
+    "with  --use-shared --no-copy {path}  to use the folder"
 )
 _LACKS_NESTED: Final = (
     "does not get the data that the app had at {at}, which stays in the volume {volume}. To use that data,"
     " put the earlier entry back into the file"
 )
 _KEPT_BY_OTHERS: Final = (
-    "does not see the files that {apps} wrote to {path}, because they are still in a volume. To copy them"
-    " into the folder, deploy {apps} with  --use-shared"
+    "does not see the files that {apps} wrote to {path}, because those files are still in a volume. To copy "
+    "them into the host folder, deploy {apps} with  --use-shared"
 )
 
 

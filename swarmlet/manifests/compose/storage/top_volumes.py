@@ -34,12 +34,14 @@ def begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
             )
         elif share := bound_path(volume) or _share_of(volume):
             yield volume.fault(
-                f"is kept on the node of its service, without a driver: the files of {share} are missing"
-                " in it. To use them, share their folder on a node that has it mounted"
-                " (swarmlet share /PATH), and write that path in place of the volume"
+                "is a local volume on its service's node, because volume drivers are not supported, so it "
+                f"does not contain the files of {share}. To use those files, share their folder on a node "
+                "that has it mounted (swarmlet share /PATH), and mount that path instead of the volume"
             )
         elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
-            yield volume.fault("is kept on the node of its service, without a driver")
+            yield volume.fault(
+                "is a local volume on its service's node: volume drivers and their options are ignored"
+            )
 
 
 def _share_of(volume: Value) -> str:
@@ -64,8 +66,8 @@ def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault
     ]
     if meant:
         yield meant[0].fault(
-            f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps: each has volumes of its"
-            " own. To share files, bring the services into one file with  include"
+            f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps, because each app has "
+            "separate volumes. To share files, combine the services into one Compose file with  include"
         )
 
 

@@ -38,37 +38,50 @@ _FILE_NAME: Final = re.compile(
 _NAMED: Final = 5
 #: Notices about one volume, and about several.
 _IS_PARTIAL: Final = (
-    "is copied without {names}. If the app needs that, move {whole} to its node, share it there with"
-    "  swarmlet share  and write its absolute path here"
+    "is copied without {names}. If the app needs those files, move {whole} to the app's node, share the "
+    "folder there with  swarmlet share  and use its absolute path in this file"
 )
 _ARE_MISSING: Final = (
-    "is empty: there is no {paths} here, or nothing in it",
-    "and others are empty: {paths} are not here, or have no files",
+    "is empty: {paths} does not exist on this machine, or contains no files",
+    "and other mounts are empty: {paths} do not exist on this machine, or contain no files",
 )
 _ARE_UNLENT: Final = (
-    "starts as an empty volume that no other app sees. To use the folder {paths} instead, {share}",
-    "and others start as empty volumes that no other app sees. To use the folders instead, {share}",
+    "starts as an empty volume that other apps cannot see. To use the host folder {paths} instead, {share}",
+    (
+        "and other mounts start as empty volumes that other apps cannot see. To use the host folders "
+        "instead, "
+        "{share}"
+    ),
 )
 _ARE_UNSEEN: Final = (
-    "is a volume, so the app does not see the files in {paths}. To use that folder instead, {share}",
-    "and others are volumes, so the app does not see the files in {paths}. To use these folders, {share}",
+    "is a volume, so the app does not see the files in {paths}. To use that host folder instead, {share}",
+    (
+        "and other mounts are volumes, so the app does not see the files in {paths}. To use these host "
+        "folders, "
+        "{share}"
+    ),
 )
-_SHARE: Final = "run  {command}  on its node, and then deploy with  --use-shared"
+_SHARE: Final = "run  {command}  on the app's node, and then deploy with  --use-shared"
 _SHARE_WHOLE: Final = (
-    "write the whole path in place of ~, run  swarmlet share PATH  on its node, and deploy with  --use-shared"
+    "replace ~ with the absolute path, run  swarmlet share PATH  on the app's node, and deploy with  "
+    "--use-shared"
 )
-_ADOPT: Final = "let Docker Compose run it so once, and then run  stratoswarm deploy --adopt"
-_IS_UNLISTED: Final = f"it has more than {MOST_ENTRIES} files, or one that cannot be read"
-_IS_UNFOLLOWED: Final = "does not get later changes of {path}, which  {copy}  would bring: {why}"
-_IS_UNMOUNTED: Final = "loses its owners and modes, and root can write to it: {why}"
-_IS_COPIED: Final = "nocopy  is ignored: a new volume begins with what the image has in that folder"
+_ADOPT: Final = "run it once like that with Docker Compose, and then run  stratoswarm deploy --adopt"
+_IS_UNLISTED: Final = f"the folder has more than {MOST_ENTRIES} files, or a file that cannot be read"
+_IS_UNFOLLOWED: Final = (
+    "will not receive later changes to {path}, because {why}. To copy a changed file, run  {copy}"
+)
+_IS_UNMOUNTED: Final = (
+    "is copied without its file owners and permissions, and root can write to the copy: {why}"
+)
+_IS_COPIED: Final = "nocopy  is ignored: a new volume always starts with the image's files from that folder"
 _IS_NOT_SHARED: Final = (
-    "is a copy in a volume, so what the app writes does not reach the shared folder {folder}. To change that,"
-    " mount the folder instead of the file"
+    "is copied into a volume, so the app's changes do not reach the host folder {folder}. To change that, "
+    "mount the folder instead of the file"
 )
 _IS_PLAIN: Final = (
-    "does not keep what is written to it, because {why}. Write  :ro  if the file is only read, or else"
-    " keep it in a volume"
+    "does not keep changes that the app writes, because {why}. Add  :ro  if the app only reads the file; "
+    "otherwise put the file in a volume"
 )
 #: Folders of a device whose files no service expects to find.
 _TEMPORARY: Final = ("/tmp", "/var/tmp", "/var/cache", "/run", "/var/run")  # noqa: S108 - not used here
@@ -135,11 +148,13 @@ def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[M
         others = {mount.source for other, own in mounts.items() if other != name for mount in own}
         for source in (mount.source for mount in mounts[name]):
             if text_of(parts_of(fields.get("update")).get("order")) == "start-first":
-                reasons[source] = f"two copies of {name} run side by side in an update (start-first)"
+                reasons[source] = (
+                    f"two replicas of {name} run at the same time during an update (start-first)"
+                )
             elif "together" not in fields and (
                 source in others or text_of(fields.get("replicas")) not in {"", "1"}
             ):
-                reasons[source] = "its users are spread over nodes"
+                reasons[source] = "the containers that mount the file are spread over several nodes"
             elif len(mounts[name]) > MOST_VOLUMES:
                 reasons[source] = f"{name} has more than {MOST_VOLUMES} entries in volumes"
     return reasons
@@ -236,7 +251,7 @@ class _Placing:
         before = self._paths.volumes_at(self._app, service) if mount.is_path else {}
         places = [at for at, volume in before.items() if volume == self._names[mount.source]]
         if places and from_root(mount.target) not in places:
-            yield mount.where.fault(f"gets the data that {service} had at {places[0]}")
+            yield mount.where.fault(f"now holds the data that {service} previously had at {places[0]}")
 
     def _copy(self, mount: Mount, workload: str, fields: Mapping[str, Value]) -> Value:
         """Return a file or folder that comes along with each start; with ``access`` nodes mount it."""
@@ -253,7 +268,7 @@ class _Placing:
             inside = [path for path in others if is_in(from_root(path), from_root(mount.target))]
             listing = None if inside else self._paths.listing(mount.source)
             if listing is None:
-                why = f"{inside[0]} is put into it" if inside else _IS_UNLISTED
+                why = f"{inside[0]} is mounted inside the folder" if inside else _IS_UNLISTED
                 self.lost.append(mount.where.fault(_IS_UNMOUNTED.format(why=why)))
                 return copy
             parts["listing"] = _struct(mount.where, listing)
@@ -263,10 +278,10 @@ class _Placing:
         """Return whether a path is mounted where it is; one that cannot be is copied if it is only read."""
         why, is_missing = self._obstacles[mount.source], self._paths.kind(mount.source) is PathKind.MISSING
         if why and mount.source in self._written:
-            self._refuse(mount, f"it cannot be mounted in place: {why}, or deploy without --in-place")
+            self._refuse(mount, f"this path cannot be mounted in place: {why}, or deploy without --in-place")
             return True
         if why:
-            self.lost.append(mount.where.fault(f"is a copy, and not mounted in place: {why}"))
+            self.lost.append(mount.where.fault(f"is copied instead of mounted in place: {why}"))
         return not why and not (is_missing and (_FILE_NAME.search(mount.source) or self._is_missed(mount)))
 
     def _lent(self, mount: Mount) -> LentPath | None:
@@ -277,7 +292,10 @@ class _Placing:
 
     def _folder(self, mount: Mount, lent: LentPath) -> Value:
         if lent.read_only and not mount.read_only:
-            why = f"{mount.source} is shared read-only: write :ro, or run  {share_command(lent.path)}  there"
+            why = (
+                f"the host folder {mount.source} is shared read-only: add :ro, or to make it writable run  "
+                f"{share_command(lent.path)}  there"
+            )
             self.faults.append(mount.where.fault(why))
         more = {"read_only": "true" if mount.read_only else "", "host_path": lent.path}
         return _map(
@@ -293,7 +311,10 @@ class _Placing:
         if host_paths.is_of_system(mount.source):
             self._without_system(mount)
         elif self._is_missed(mount):
-            notice = f"there is no {mount.source} here, and  create_host_path  is false: create it first"
+            notice = (
+                f"{mount.source} does not exist on this machine, and  create_host_path  is false: create the "
+                "path first"
+            )
             self._refuse(mount, notice)
         elif self._paths.kind(mount.source) is PathKind.FILE:
             return self._file(mount)
@@ -312,8 +333,12 @@ class _Placing:
             if why != host_paths.ZONE or not self._has_zone:
                 self.lost.append(mount.where.fault(why))
         elif host_paths.holds_data(mount.source) and mount.source in self._written:
-            volume = f"write  NAME:{mount.target}"
-            self._refuse(mount, f"this is a volume of the engine: {volume}  and, to keep its data, {_ADOPT}")
+            volume = f"replace the entry with  NAME:{mount.target}"
+            self._refuse(
+                mount,
+                f"this path is the data of a Docker volume, and cannot be mounted: {volume}  and, to keep "
+                f"the data, {_ADOPT}",
+            )
         elif why := host_paths.reason(mount.source, host_paths.CLOSED):
             self._refuse(mount, why, is_of_device=True)
 
@@ -364,7 +389,7 @@ class _Placing:
         if kind is PathKind.FOLDER and not is_written:
             return "file"
         if kind is PathKind.MISSING and _FILE_NAME.search(path):
-            self._refuse(mount, f"there is no file {path} beside this file: create it first")
+            self._refuse(mount, f"there is no file {path} next to the Compose file: create it first")
             return ""
         if not is_written:
             self._missing.append(_Told(mount.where, path))
@@ -373,18 +398,22 @@ class _Placing:
     def _elsewhere(self, mount: Mount) -> str:
         """Return what becomes of a folder of a node that the application does not get."""
         path, is_written = self._paths.whole(mount.source), mount.source in self._written
-        share = f"Run  {share_command(path if is_written else f'{path}:ro')}  on the node that has it"
+        share = f"Run  {share_command(path if is_written else f'{path}:ro')}  on the node that has the folder"
         if not is_written and (closed := why_closed(path)):
-            why = host_paths.ENGINE if path.endswith(".sock") else f"no device can share {path}: {closed}"
+            why = host_paths.ENGINE if path.endswith(".sock") else f"no node can share {path}: {closed}"
             self._refuse(mount, why, is_of_device=True)
         elif self._paths.keeps_volume(self._app, path, self._names[mount.source]):
             return "volume"
         elif _FILE_NAME.search(path):
             self._refuse(
-                mount, f"there is no file {path} on this machine: put it there, and it will be uploaded"
+                mount, f"there is no file {path} on this machine: create it, and deploy will upload it"
             )
         elif self._paths.was_shared(self._app, path, mount.target):
-            self._refuse(mount, f"the app has used the folder {path}, which no node shares now. {share}")
+            self._refuse(
+                mount,
+                f"the app previously used the host folder {path}, but no node shares that folder now. "
+                f"{share}",
+            )
         elif self._has_data(mount):
             if (
                 self._has_files_here(mount, path) or self._paths.lent_around(path)
@@ -392,7 +421,7 @@ class _Placing:
                 self._unseen.append(_Told(mount.where, path))
             return "volume"
         elif not is_written:
-            self._refuse(mount, f"no node shares {path}. {share}")
+            self._refuse(mount, f"no node shares the host folder {path}. {share}")
         elif why := self._why_expected(mount, path):
             volume = f"{to_node_name(posixpath.basename(path)) or 'files'}:{mount.target}"
             self._refuse(mount, f"{why}. {share}; or write  {volume}  to start with an empty volume")
@@ -407,11 +436,11 @@ class _Placing:
             return ""
         before = self._paths.volumes_at(self._app, self._service).get(from_root(mount.target))
         if before and before not in self._names.values() and self._paths.has_volume(self._app, before):
-            return f"no node shares {path}, and the data that is in the volume {before} would be missing"
+            return f"no node shares {path}, and the app would lose access to its data in the volume {before}"
         if around := self._paths.lent_around(path):
-            return f"a node shares {around}, but not {path} itself, whose files would be missing"
+            return f"a node shares {around}, but not {path} itself, so the app would not see the files in it"
         if self._has_files_here(mount, path):
-            return f"no node shares {path}, and the files that it has on this machine would be missing"
+            return f"no node shares {path}, so the app would not see the files in that folder on this machine"
         return ""
 
     def _has_files_here(self, mount: Mount, path: str) -> bool:
@@ -447,11 +476,12 @@ class _Placing:
             (one for one in self._folders if (one.service, one.path) == (first.service, outer.path)), None
         )
         entry = f"{source}:{outer.mount.target}{':ro' if first.mount.read_only else ''}"
-        change = "leave this entry out" if own else f"write  {entry}  here"
+        change = "remove this entry" if own else f"change this entry to  {entry}"
         sources = few([*dict.fromkeys(inner.mount.source for inner in inside)], _NAMED)
         return (
-            f"does not share its files: {source} of {outer.service} is kept apart from {sources}. "
-            f"To share them, {change}, and let {first.service} use {_place_of(first, own or outer)}"
+            f"does not share files as in Docker Compose: {source} of {outer.service} is stored separately "
+            f"from {sources}. To share the files, {change}, and let {first.service} use "
+            f"{_place_of(first, own or outer)}"
         )
 
     def _is_apart(self, inner: _Folder, outer: _Folder) -> bool:

@@ -13,7 +13,8 @@ from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
 
 _DECLARED: Final = (
-    "does not bring volumes that only the image of {other} declares: list their paths in its  volumes"
+    "does not mount volumes that only the image of {other} declares: list their paths in that service's  "
+    "volumes"
 )
 
 
@@ -38,7 +39,7 @@ def with_volumes_from(
     except CycleError as cycle:
         faults.append(
             wanted[cycle.args[1][0]][0][0].fault(
-                "it leads back to this service: name the volumes in  volumes"
+                "volumes_from forms a cycle back to this service: list the volumes in  volumes"
             )
         )
         return every
@@ -47,10 +48,13 @@ def with_volumes_from(
         for entry, other in wanted[name]:
             if other not in every:
                 faults.append(
-                    entry.fault("it has to be a service of this file that runs, with  :ro  or  :rw  at most")
+                    entry.fault(
+                        "the entry must be the name of an active service in this file, optionally followed "
+                        "by  :ro  or  :rw"
+                    )
                 )
             elif not every[other]:
-                faults.append(entry.fault(f"it {_DECLARED.format(other=other)}"))
+                faults.append(entry.fault(f"volumes_from {_DECLARED.format(other=other)}"))
             else:
                 lost.append(entry.fault(_DECLARED.format(other=other)))
                 taken |= {posixpath.normpath(one.target): _taken(one, entry, other) for one in every[other]}

@@ -111,13 +111,15 @@ def test_a_volume_that_is_bound_to_a_folder_is_that_folder(shop: Shop) -> None:
 
 def test_the_files_of_a_share_are_said_to_be_missing(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     shop.deploy(["kept:/data"], volumes=bound(":/export/films", type="nfs", o="addr=nas"))
-    assert "the files of /export/films are missing" in capsys.readouterr().err
+    assert "does not contain the files of /export/films" in capsys.readouterr().err
 
 
 def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
     assert shop.deploy(["ROOT/to-media/:/media"])[0].folders[0].name == "media"
     for path in ("media/films", "media/on-another-device", "photos"):
-        assert f"swarmlet share ROOT/{path}  on the node that has it" in shop.refusal([f"ROOT/{path}:/data"])
+        assert f"swarmlet share ROOT/{path}  on the node that has the folder" in shop.refusal(
+            [f"ROOT/{path}:/data"]
+        )
     shop.stored = (Volume(name_of(f"{shop.root}/photos"), "/data"),)
     assert shop.deploy(["ROOT/photos:/data"])[0].volumes == shop.stored
 
@@ -134,7 +136,7 @@ def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
 def test_no_data_is_left_out(shop: Shop, mounts: list[object]) -> None:
     text = shop.refusal(mounts, words=("--without", "volumes"))
     assert "--without" not in text
-    assert "--without" not in shop.refusal(mounts) or "correct the rest" in shop.refusal(mounts)
+    assert "--without" not in shop.refusal(mounts) or "fix the other errors" in shop.refusal(mounts)
 
 
 def test_nobody_is_advised_to_run_without_the_volumes_of_another_service(shop: Shop) -> None:
@@ -164,4 +166,4 @@ def test_a_file_that_cannot_keep_what_is_written_is_warned_of(
 ) -> None:
     [web] = shop.deploy(["./users.db:/users.db"], **keys)
     assert ([file.path for file in web.files], web.volumes) == (["users.db"], ())
-    assert "does not keep what is written" in capsys.readouterr().err
+    assert "does not keep changes that the app writes" in capsys.readouterr().err

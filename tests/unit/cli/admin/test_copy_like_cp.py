@@ -293,7 +293,7 @@ def test_what_is_no_whole_archive_is_refused(
     lay(tmp_path)
     with standard_input(tmp_path / "from/file"):
         assert run(replica, tmp_path, ["-", "new"], into=True) is Exit.USAGE
-    assert "write /dev/stdin in place of -" in capsys.readouterr().err
+    assert "write /dev/stdin instead of -" in capsys.readouterr().err
     (tmp_path / "cut.tar").write_bytes((tmp_path / "from/a.tar").read_bytes()[:600])
     with standard_input(tmp_path / "cut.tar"):
         assert run(replica, tmp_path, ["-", "folder"], into=True) is Exit.FAILED

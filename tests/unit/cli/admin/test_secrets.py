@@ -66,7 +66,7 @@ def test_a_person_at_a_terminal_is_asked(monkeypatch: pytest.MonkeyPatch) -> Non
         (("canary",), "as an argument"),
         (("--file", "/no/such"), "no such file"),
         (("--file", "/dev/null"), "is empty"),
-        (("--file", "/dev/zero"), f"more than the {MOST_SECRET} bytes"),
+        (("--file", "/dev/zero"), f"larger than {MOST_SECRET} bytes"),
     ],
 )
 def test_what_cannot_be_a_value_is_refused_and_not_repeated(words: tuple[str, ...], said: str) -> None:

@@ -101,7 +101,10 @@ services:
     asked()
     warnings = [line for line in capsys.readouterr().err.splitlines() if "warning" in line]
     assert len(warnings) == 1
-    assert "there is no .env beside the file, which would set TAG, WORD:  cp .env.example .env" in warnings[0]
+    assert (
+        "there is no .env next to the Compose file, so these variables are not set: TAG, WORD;  cp "
+        ".env.example .env" in warnings[0]
+    )
     write(folder, compose__override__yaml="services: {db: {env_file: .env}, web: {env_file: [.env]}}")
     text = refused()
     assert "found 1 to fix" in text
@@ -114,7 +117,7 @@ services:
 @pytest.mark.parametrize("keys", ['image: "web:${NAME}"', 'image: web, volumes: ["${NAME}:/data"]'])
 def test_a_variable_that_an_image_or_a_volume_needs_is_asked_for(folder: Path, keys: str) -> None:
     write(folder, compose__yaml=f"services: {{web: {{{keys}}}}}")
-    assert "there is no .env beside the file, which would set NAME" in refused()
+    assert "there is no .env next to the Compose file, so these variables are not set: NAME" in refused()
     assert "found 1 to fix" in refused()
     write(folder, __env="OTHER=1\n")
     assert "needs NAME, which is not set" in refused()
@@ -146,7 +149,10 @@ def test_without_a_program_that_builds_images_the_file_is_refused(
 ) -> None:
     write(folder, compose__yaml="services: {web: {build: .}}")
     monkeypatch.setenv("PATH", str(folder))
-    assert "compose.yaml:1 services.web.build: no container engine here can build it" in refused()
+    assert (
+        "compose.yaml:1 services.web.build: cannot build the image, because no container engine is "
+        "available on this machine" in refused()
+    )
 
 
 def test_all_refusals_stand_in_one_answer_with_the_command_that_deploys_the_rest(
@@ -178,26 +184,30 @@ services:
         "stratoswarm deploy compose.yaml --dry-run --without network_mode,pid,privileged,sysctls,volumes"
     )
     own = "stratoswarm deploy compose.yaml --dry-run --without pid,privileged,sysctls,volumes"
-    assert f"{own}  once an owner has allowed the rest. Without all:  {command}" in text
+    assert (
+        f"{own}  once an administrator has granted the permission. To deploy without any of the refused "
+        f"settings:  {command}" in text
+    )
     assert capsys.readouterr().err.count("security_opt") == 1
 
     boss = asked(*command.split()[2:])["boss"]
     assert [volume.path for volume in boss.volumes] == ["/data"]
-    assert capsys.readouterr().err.count("is left out (--without)") == 4
+    assert capsys.readouterr().err.count("is ignored because of --without") == 4
     assert "--without network_mode,privileged,sysctls,volumes" in refused("--without", "privileged")
     write(folder, compose__yaml="services: {vpn: {image: vpn, cap_add: [NET_ADMIN, CHOWN]}}")
     text = refused()
     assert (
-        "deploy again once an owner has allowed it. Without it:  stratoswarm deploy --without cap_add" in text
+        "deploy again once an administrator has granted the permission. To deploy without the refused "
+        "settings:  stratoswarm deploy --without cap_add" in text
     )
     write(folder, compose__yaml="services: {boss: {privileged: true}}")
-    assert "it has neither image" in refused("--without", "privileged")
+    assert "the service must have an image" in refused("--without", "privileged")
 
 
 def test_a_privileged_app_needs_no_further_permission_for_the_network_of_its_host(folder: Path) -> None:
     others = "matter: {image: m, network_mode: host}, vpn: {image: v, cap_add: [NET_ADMIN]}, web: {image: w}"
     write(folder, compose__yaml=f"services: {{hub: {{image: h, privileged: true}}, {others}}}")
-    assert "\nto give it this access" in refused()
+    assert "\nto give the app this access" in refused()
     privileges = {name: privileges_of(one) for name, one in asked("--privileged").items()}
     assert privileges == {
         "hub": ("privileged",), "matter": ("network_mode: host",), "vpn": ("cap_add: NET_ADMIN",), "web": (),
@@ -213,7 +223,7 @@ def test_a_mistake_is_no_reason_to_leave_something_out(folder: Path) -> None:
     write(folder, compose__yaml="services: {web: {image: web, restart: mabye}}")
     assert "--without" not in refused()
     write(folder, compose__yaml="services: {web: {image: web, restart: mabye, privileged: true}}")
-    assert "correct the rest, then  stratoswarm deploy --without privileged  leaves out" in refused()
+    assert "fix the other errors, then  stratoswarm deploy --without privileged  deploys without" in refused()
 
 
 def test_a_file_of_ours_stands_alone(folder: Path) -> None:
@@ -263,7 +273,7 @@ def test_only_an_extension_that_is_nearly_ours_gets_a_warning(
     (folder / "compose.yaml").write_text(f"services: {{web: {service}}}")
     asked("compose.yaml")
     (warning,) = capsys.readouterr().err.splitlines()
-    assert warning.endswith("x-domian is ignored, as every unknown extension: did you mean x-domain?")
+    assert warning.endswith("x-domian is an unknown extension, and is ignored: did you mean x-domain?")
 
 
 def test_a_password_that_loses_its_end_to_a_variable_is_told(
@@ -274,7 +284,8 @@ def test_a_password_that_loses_its_end_to_a_variable_is_told(
     assert asked()["web"].env == {"P": "hunter2", "Q": "a$b"}
     warnings = capsys.readouterr().err
     assert (
-        ".env uses an empty value for $ecret, which is not set:  single quotation marks keep a $" in warnings
+        ".env uses an empty value for $ecret, which is not set. To keep a literal $, put the value in "
+        "single quotes" in warnings
     )
 
 
@@ -282,10 +293,10 @@ def test_what_the_author_says_of_a_needed_variable_is_shown_with_and_without_an_
     folder: Path,
 ) -> None:
     write(folder, compose__yaml='services: {web: {image: "${IMAGE:?choose a release}"}}')
-    assert "which would set IMAGE (choose a release)" in refused()
+    assert "so these variables are not set: IMAGE (choose a release)" in refused()
     write(folder, __env="OTHER=1\n")
-    assert "IMAGE has to be set: choose a release" in refused()
-    assert "neither image nor build" not in refused()
+    assert "IMAGE must be set: choose a release" in refused()
+    assert "the service must have an image or a build section" not in refused()
 
 
 def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -50,7 +50,7 @@ def test_a_folder_that_is_too_large_is_refused_before_it_is_read(paths: KnownPat
     with (tmp_path / "conf" / "film").open("wb") as film:
         os.truncate(film.fileno(), 2_000_000_000)
     told = paths.trouble("./conf")
-    assert told.startswith("./conf has 2.0 GB, and at most 1.0 GB is copied to nodes")
+    assert told.startswith("./conf is 2.0 GB, but at most 1.0 GB can be copied to nodes")
     assert f"swarmlet share {tmp_path}/conf" in told
 
 
@@ -58,7 +58,7 @@ def test_a_socket_in_a_folder_is_named_with_what_to_do(paths: KnownPaths, tmp_pa
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(str(tmp_path / "conf" / "s"))
     assert paths.trouble("./conf").endswith(
-        "/conf/s is neither a file nor a folder, but a socket: remove it there"
+        "/conf/s is a socket, not a file or a folder: remove it from the folder"
     )
 
 

@@ -72,7 +72,7 @@ def test_a_folder_means_its_documents_lists_and_json() -> None:
     }
     assert names(files, "k8s") == ["default/a", "default/web", "default/windows", "shop/db"]
     assert names({}, "k8s/same.yaml", "-n", "test") == ["test/web"]
-    assert "it is shop, and --namespace says test" in refused({}, "k8s", "-n", "test")
+    assert "the namespace is shop, but --namespace is test" in refused({}, "k8s", "-n", "test")
 
 
 def test_other_files_are_read_as_before() -> None:
@@ -80,16 +80,25 @@ def test_other_files_are_read_as_before() -> None:
     assert names({"shop/compose.yaml": "services: {b: {image: b}}", "shop/pod.yaml": WEB}, "shop") == [
         "shop/b"
     ]
-    assert "--namespace is for Kubernetes manifests" in refused({}, "a.yaml", "-n", "shop")
+    assert "--namespace applies only to Kubernetes manifests" in refused({}, "a.yaml", "-n", "shop")
 
 
 @pytest.mark.parametrize(
     ("files", "sentence"),
     [
-        ({"a.yaml": POD % "{{ .Release.Name }}"}, "a.yaml:3: this is a template of a Helm chart: render it"),
-        ({"a.yaml": POD % "'{{ .Values.name }}'"}, "a.yaml:3: this is a template of a Helm chart"),
-        ({"a.yaml": "{{- if .Values.on }}\n" + WEB}, "a.yaml:1: this is a template of a Helm chart"),
-        ({"a.yaml": POD % "{{name}}"}, "a.yaml:3: this is a template: put values"),
+        (
+            {"a.yaml": POD % "{{ .Release.Name }}"},
+            "a.yaml:3: this is a Helm chart template, which must be rendered first:",
+        ),
+        (
+            {"a.yaml": POD % "'{{ .Values.name }}'"},
+            "a.yaml:3: this is a Helm chart template, which must be rendered first",
+        ),
+        (
+            {"a.yaml": "{{- if .Values.on }}\n" + WEB},
+            "a.yaml:1: this is a Helm chart template, which must be rendered first",
+        ),
+        ({"a.yaml": POD % "{{name}}"}, "a.yaml:3: this file is a template: replace"),
         (
             {"a.yaml": "apiVersion: kustomize.config.k8s.io/v1\nkind: Kustomization"},
             "kubectl kustomize FOLDER |",
@@ -100,11 +109,14 @@ def test_other_files_are_read_as_before() -> None:
         ),
         (
             {"a.yaml": WEB, "b.yaml": WEB + "    tty: true"},
-            "b.yaml:1 Pod/web: it is there twice, first in a.yaml:1",
+            "b.yaml:1 Pod/web: this object is already defined in a.yaml:1",
         ),
-        ({"a.yaml": WEB + "#" * 3_000_000}, "a.yaml:1: a file may have 1 MiB: split it"),
+        ({"a.yaml": WEB + "#" * 3_000_000}, "a.yaml:1: the file is larger than 1 MiB: split it"),
         ({"a.yaml": WEB, "b.yaml": "services: {}"}, "b.yaml:1: this is not a Kubernetes object"),
-        ({"a.yaml": WEB + "    envFrom: [configMapRef: {name: c}]"}, "ConfigMap c is not in these files"),
+        (
+            {"a.yaml": WEB + "    envFrom: [configMapRef: {name: c}]"},
+            "ConfigMap c is not defined in these files",
+        ),
     ],
 )
 def test_bad_input_gets_one_sentence(files: dict[str, str | bytes], sentence: str) -> None:
@@ -120,7 +132,9 @@ def test_sources_of_manifests_get_the_command_that_renders_them() -> None:
     assert "kubectl kustomize base | stratoswarm deploy -" in refused(
         {"base/kustomization.yaml": "resources: []"}
     )
-    assert "nothing that runs" in refused({"a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}"})
+    assert "contain no workload" in refused(
+        {"a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}"}
+    )
 
 
 def test_a_config_map_may_hold_a_template() -> None:

@@ -42,5 +42,5 @@ def test_implied_domains_are_left_out_in_silence() -> None:
     ["services: {web: {image: web, x-domain: a.local}}", "workloads: {web: {image: web, domain: a.local}}"],
 )
 def test_explicit_domains_are_refused(text: str) -> None:
-    with pytest.raises(SwarmletError, match=r"too old for domains, and the file asks for a\.local"):
+    with pytest.raises(SwarmletError, match=r"too old for domains, but the file uses a\.local"):
         sent(text, [])

@@ -47,7 +47,7 @@ def test_pip_is_asked_for_wheels_of_the_other_machine_only() -> None:
         ),
         (
             "WARNING: Retrying (Retry(total=0))\nERROR: No matching distribution found for nope",
-            "nope was not found, and an index did not answer",
+            "nope was not found, and a package index did not respond",
         ),
         ("ERROR: Invalid requirement: 'a b'\n[notice] x", "Invalid requirement: 'a b'"),
         ("", "pip failed without an error message"),
@@ -68,7 +68,7 @@ def test_what_cannot_be_had_is_told_once_with_all_nodes_that_lack_it() -> None:
     assert "check the name" in refusal.next
     refusal = refused([Chosen(PI, (), NO_X), Chosen(PC, (wheel("x.whl"),))])
     assert refusal is not None
-    assert "leave those nodes out" in refusal.next
+    assert "exclude those nodes" in refusal.next
 
 
 def test_what_pip_cannot_read_is_told_without_nodes() -> None:
@@ -82,7 +82,7 @@ def test_who_has_no_pip_is_told_how_to_get_it(monkeypatch: pytest.MonkeyPatch, t
     pip.find.cache_clear()
     monkeypatch.setattr("sys.executable", "/bin/false")
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(SwarmletError, match="need pip on this machine") as refusal:
+    with pytest.raises(SwarmletError, match="needs pip on this machine") as refusal:
         pip.find()
     assert "apt install python3-pip" in refusal.value.next
 
@@ -90,7 +90,7 @@ def test_who_has_no_pip_is_told_how_to_get_it(monkeypatch: pytest.MonkeyPatch, t
 def test_requirements_without_an_end_are_refused_before_pip_reads_them(tmp_path: Path) -> None:
     (tmp_path / "more.txt").symlink_to("/dev/zero")
     asked = Requirements(("more.txt",))
-    with pytest.raises(SwarmletError, match="is neither a file nor a folder, but a device"):
+    with pytest.raises(SwarmletError, match="is a device, not a file or a folder"):
         for_nodes([PC], asked, Uploads(str(tmp_path)), print)
 
 

@@ -75,8 +75,8 @@ def test_a_build_is_known_by_its_program_whatever_its_name(tmp_path):
     [
         (b"<html>", "not a .tar.gz archive"),
         (archive()[:-30], "truncated"),
-        (archive("Python-3.12/setup.py"), "no program python/bin/python3.N"),
-        (archive(program=b"\x7fELF /lib/ld-musl-aarch64.so.1"), "not for Linux with glibc"),
+        (archive("Python-3.12/setup.py"), "the archive does not contain python/bin/python3.N"),
+        (archive(program=b"\x7fELF /lib/ld-musl-aarch64.so.1"), "not built for Linux with glibc"),
     ],
     ids=["text", "cut", "source", "musl"],
 )

@@ -24,7 +24,10 @@ def test_the_engine_is_the_one_that_docker_would_use(tmp_path: Path, monkeypatch
     monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.delenv("DOCKER_CONTEXT", raising=False)
     assert engine_socket() == "/desktop.sock"
-    for context, said in {"far": "context far names an engine behind ssh://", "x": "no context x"}.items():
+    for context, said in {
+        "far": "context far points to a container engine at ssh://",
+        "x": "no context x",
+    }.items():
         monkeypatch.setenv("DOCKER_CONTEXT", context)
         with pytest.raises(UsageError, match=said):
             engine_socket()

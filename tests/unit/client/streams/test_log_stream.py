@@ -10,7 +10,9 @@ from swarmlet.client.streams import log_stream
 from swarmlet.errors import SwarmletError, error
 
 AWAY = error("SWL-700", path="/s", detail="nothing listens on it")
-HUNG_UP = error("SWL-700", path="/s", detail="it hung up (in the middle of its answer)", hung_up="")
+HUNG_UP = error(
+    "SWL-700", path="/s", detail="the connection was closed (in the middle of the response)", hung_up=""
+)
 NODE_AWAY = error("SWL-509", workload="w", node="pi", detail="the node is not connected")
 
 
@@ -43,7 +45,7 @@ def test_it_goes_on_where_it_broke_off() -> None:
     )
     said: list[str] = []
     assert b"".join(log_stream.follow(peer.read, {"follow": "true"}, said.append)) == b"one\ntwo\nthree\n"
-    assert said == ["the coordinator does not answer; waiting for it to come back"]
+    assert said == ["the coordinator is not responding; waiting for it to come back"]
 
 
 def test_what_began_in_the_middle_goes_on_with_what_is_new_and_says_so() -> None:
@@ -87,4 +89,4 @@ def test_lines_go_on_where_they_broke_off() -> None:
     found = log_stream.follow_lines(peer.read, query, said.append)
     assert [line.text for lines in found for line in lines] == [b"one", b"one", b"b", b"two", b"b"]
     assert peer.asked[1:] == [{"follow": "true", "since": "30001"}] * 2
-    assert said == ["the coordinator does not answer; waiting for it to come back"]
+    assert said == ["the coordinator is not responding; waiting for it to come back"]

@@ -676,10 +676,10 @@ async def test_a_name_in_use_is_refused_and_free_again_once_it_ended(tmp_path) -
         ({"kind": "container"}, "needs an image"),
         ({"kind": "process", "image": "x"}, "has no image"),
         ({"env": {"A=B": "x"}}, "environment variable"),
-        ({"env": {"A": "x\0"}}, "zero byte"),
+        ({"env": {"A": "x\0"}}, "null byte"),
         ({"constraints": ["zone=garden"]}, "KEY==VALUE"),
         ({"node_type": "banana"}, "datacenter, workstation, laptop, edge, iot"),
-        ({"command": [""]}, "command, number 1"),
+        ({"command": [""]}, "the first word of the command"),
         ({"replicas": 0}, "from 1 to 10000"),
         ({"replicas": 100_000}, "from 1 to 10000"),
         ({"resources": {"cpu": -1}}, "above 0 to 4096"),
@@ -688,7 +688,7 @@ async def test_a_name_in_use_is_refused_and_free_again_once_it_ended(tmp_path) -
         ({"command": ["x" * 60_000]}, "at most 57344 characters"),
         (
             {"kind": "container", "image": "a", "command": [], "user": "root", "isolation": "strict"},
-            "with isolation: strict no container starts as root",
+            "but isolation: strict does not allow containers to start as root",
         ),
         (
             {"kind": "container", "image": "a", "command": [], "resources": {"memory_mb": 6}},

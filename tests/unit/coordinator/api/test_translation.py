@@ -86,7 +86,7 @@ async def test_faults_have_their_lines_and_a_missing_folder_and_name_are_told(tm
         text = "services: {a: {image: x, volumes: ['./data:/data']}}"
         assert "needs a name" in (await translated(client, text))["faults"][0]["text"]
         answer = await translated(client, text, project="p")
-        assert "has no folder" in answer["warnings"][-1]
+        assert "has no project folder" in answer["warnings"][-1]
         (fault,) = (await translated(client, text, project="p", variables="A=1\nB='open"))["faults"]
         assert ".env has no closing quotation mark" in fault["text"]
         manifest = "apiVersion: v1\nkind: Pod\n"
@@ -101,4 +101,4 @@ async def test_a_second_docker_run_is_told_what_it_replaces_or_does_not_share(tm
         (warning,) = (await translated(client, "docker run --name tv -v downloads:/d redis"))["warnings"]
         assert "does not share downloads" in warning
         (warning,) = (await translated(client, "docker run redis"))["warnings"]
-        assert "replaces the app redis" in warning
+        assert "replaces the existing app redis" in warning

@@ -75,10 +75,13 @@ async def test_a_workload_that_runs_everywhere_and_failed_everywhere_can_be_depl
 @pytest.mark.parametrize(
     ("more", "told"),
     [
-        ({"name": ""}, "volumes need a name"),
-        ({"update": {"order": "start-first"}}, "never used by two copies"),
+        ({"name": ""}, "a workload with volumes needs a name"),
+        ({"update": {"order": "start-first"}}, "two replicas cannot use a volume at the same time"),
         ({"volumes": [{"name": "a", "path": "/x"}, {"name": "a", "path": "/y"}]}, "volumes has a twice"),
-        ({"volumes": [{"name": "a", "path": "/x"}, {"name": "b", "path": "x/y"}]}, "the volume a is there"),
+        (
+            {"volumes": [{"name": "a", "path": "/x"}, {"name": "b", "path": "x/y"}]},
+            "the volume a is mounted at the same path",
+        ),
         ({"volumes": [{"name": "a", "path": "/"}]}, "has the path '/'"),
         ({"volumes": [{"name": "a", "path": "../x"}]}, "has the path '../x'"),
         ({"volumes": [{"name": "a", "path": "/tmp/"}]}, "temporary files"),

@@ -50,7 +50,7 @@ async def test_a_second_load_balancer_for_a_port_is_pending_and_its_pods_run(tmp
         port = free_port()
         await kube.create(workload(), service("web", "LoadBalancer", port))
         second = await kube.create(service("api", "LoadBalancer", port))
-        assert "is pending, since Service web has" in second.warnings
+        assert "is pending, because Service web already uses" in second.warnings
         await kube.create(workload("api"))
         assert [len(kube.spec(name).ports) for name in ("web", "api")] == [1, 0]
         assert "leads to Deployment web" in (await kube.ok("GET", "Service/api")).body["status"]["message"]

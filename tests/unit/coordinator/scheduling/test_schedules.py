@@ -152,14 +152,17 @@ def test_between_its_runs_it_is_scheduled(state: State, shown: WorkloadState) ->
     ("given", "said"),
     [
         ({"schedule": "75 * * * *"}, "has the minute '75': it may be 0 to 59"),
-        ({"schedule": None}, "no schedule says when to run"),
-        ({"mode": Mode.BATCH}, "is for mode: cron, and this is a batch"),
-        ({"mode": None, "schedule": None, "overlap": Overlap.WAIT}, "overlap (--overlap) is for a schedule"),
-        ({"mode": None, "schedule": None, "timezone": "CET"}, "timezone (--timezone) is for a schedule"),
+        ({"schedule": None}, "requires a schedule"),
+        ({"mode": Mode.BATCH}, "requires mode: cron, but this workload is a batch"),
+        (
+            {"mode": None, "schedule": None, "overlap": Overlap.WAIT},
+            "overlap (--overlap) requires a schedule",
+        ),
+        ({"mode": None, "schedule": None, "timezone": "CET"}, "timezone (--timezone) requires a schedule"),
         ({"replicas": 2}, "a schedule has one replica"),
         ({"restart": RestartPolicy.ALWAYS}, "the runs of a schedule end"),
-        ({"parallel": 2}, "parallel is for the tasks of a batch"),
-        ({"update": UpdateRequest(order=Order.START_FIRST)}, "never has two copies side by side"),
+        ({"parallel": 2}, "parallel applies only to a batch"),
+        ({"update": UpdateRequest(order=Order.START_FIRST)}, "never runs two copies at the same time"),
     ],
 )
 def test_what_contradicts_a_schedule_is_refused(given, said: str) -> None:

@@ -202,7 +202,7 @@ async def test_outside_the_window_nodes_download_and_a_stop_ends_the_update(tmp_
         (["--wave", "0"], "wave"),
         (["nobody"], "SWL-605"),
         (["--stop"], "SWL-742"),
-        (["--status", "--wave", "2"], "takes no nodes or options"),
+        (["--status", "--wave", "2"], "so it cannot be combined with node names or other update options"),
     ],
 )
 async def test_a_wrong_request_gets_a_sentence(tmp_path: Path, words: list[str], sentence: str) -> None:

@@ -112,7 +112,7 @@ async def test_the_command_checks_a_release_first_and_says_how_pip_updates(tmp_p
             return (await command(running, "cluster", "update", *map(str, words)))[2]
 
         assert "run  make install  in the new version's source folder" in await said(packed(folder))
-        assert "every coordinator has 0.0.1 or a higher" in await said(release(tmp_path / "old", "0.0.1"))
+        assert "every coordinator runs 0.0.1 or a newer" in await said(release(tmp_path / "old", "0.0.1"))
         assert "no release was given" in await said()
         assert "no such file" in await said(tmp_path / "nothing.tar.gz")
         archive = packed(folder)

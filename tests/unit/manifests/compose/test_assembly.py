@@ -56,7 +56,7 @@ def read_files(
     """Return what files hold together, and what is missing or wrong in them."""
     faults: list[Fault] = []
     root = assemble(paths, Texts(texts), variables, Missing(faults, faults), faults)
-    return plain(root), [f"{fault.line.file}:{fault.line} {fault.path} {fault.text}" for fault in faults]  # type: ignore[attr-defined]
+    return plain(root), [(f"{fault.line.file}:{fault.line} {fault.path} {fault.text}") for fault in faults]  # type: ignore[attr-defined]
 
 
 def merged(under: str, over: str) -> dict[str, Any]:
@@ -188,16 +188,16 @@ def test_a_file_lies_over_what_the_first_one_includes() -> None:
             "compose.yaml:1 include[0] a file includes itself: compose.yaml > compose.yaml",
         ),
         ("include: [round.yaml]", "round.yaml:2 include[0] a file includes itself: round.yaml > round.yaml"),
-        ("include: [broken.yaml]", "broken.yaml:3  a bracket [ that nothing closes"),
+        ("include: [broken.yaml]", "broken.yaml:3  a bracket [ is not closed"),
         (
             "include: ['https://example.com/a.git']",
-            "include[0] https://example.com/a.git is on another machine",
+            "include[0] https://example.com/a.git is a remote file",
         ),
-        ("include: [{env_file: x}]", "compose.yaml:1 include[0] it has to name a file"),
+        ("include: [{env_file: x}]", "compose.yaml:1 include[0] the entry must specify a file"),
         ("include: [{path: ok.yaml, env_file: x}]", "include[0].env_file the file x cannot be read"),
-        ("include: [needs.yaml]", "needs.yaml:1 services.a.image the variable TAG has to be set: say which"),
-        ("services: {a: {extends: a}}", "compose.yaml:1 services.a.extends it extends itself"),
-        ("services: {a: {extends: b}, b: {extends: a}}", "services.b.extends it extends itself"),
+        ("include: [needs.yaml]", "needs.yaml:1 services.a.image the variable TAG must be set: say which"),
+        ("services: {a: {extends: a}}", "compose.yaml:1 services.a.extends the service extends itself"),
+        ("services: {a: {extends: b}, b: {extends: a}}", "services.b.extends the service extends itself"),
         ("services: {a: {extends: {file: ok.yaml, service: b}}}", "there is no service 'b' in ok.yaml"),
         (
             "services: {a: {extends: {file: loop.yaml, service: a}}}",
@@ -208,7 +208,7 @@ def test_a_file_lies_over_what_the_first_one_includes() -> None:
             "services.a.extends the file far.yaml cannot",
         ),
         ("services: {a: {extends: c}}", "services.a.extends there is no service 'c'"),
-        ("include: [many0.yaml]", "there are more than 200 files"),
+        ("include: [many0.yaml]", "the project uses more than 200 Compose files"),
     ],
 )
 def test_what_cannot_be_read_is_told_with_the_file_and_line_that_names_it(text: str, told: str) -> None:

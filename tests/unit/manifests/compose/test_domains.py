@@ -126,11 +126,11 @@ def test_only_domains_of_labels_are_implied() -> None:
     ("service", "said"),
     [
         ({"x-domain": "a_b"}, "is not a domain"),
-        ({"x-domain": {"name": "a.de", "implied": True}}, "no such field"),
-        ({"x-domain": "a.de", "x-domains": "b.de"}, "are the same"),
+        ({"x-domain": {"name": "a.de", "implied": True}}, "unknown field"),
+        ({"x-domain": "a.de", "x-domains": "b.de"}, "mean the same"),
         ({"x-domain": "a.de", "expose": [80], "ports": ["22:22"]}, "has several (22, 80)"),
         ({"x-domain": "a.de", "ports": ["80-81:80-81"]}, "has several (80, 81)"),
-        ({"x-domain": "a.de", "deploy": {"mode": "replicated-job"}}, "is for a service"),
+        ({"x-domain": "a.de", "deploy": {"mode": "replicated-job"}}, "only a service can have a domain"),
         ({"x-domain": "a.de", "network_mode": "service:vpn"}, "put the domain on vpn"),
     ],
 )
@@ -166,12 +166,15 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
             "lan",
         ),
         (router(HOST, "routers.r.middlewares=lan,l2", LAN, LAN.replace(".lan.", ".l2.")), "middleware l2"),
-        (router(HOST, "routers.r.middlewares=lan", f"{LAN},nobody"), "it may be an IP address"),
+        (
+            router(HOST, "routers.r.middlewares=lan", f"{LAN},nobody"),
+            "which is not an IP address or a network",
+        ),
         (router(HOST, "routers.r.middlewares=lan", LAN + ",::2" * 70), "at most 64 entries"),
         (router(HOST, "routers.r.middlewares[0]=auth"), "its option"),
         (router(label_file="more"), "label_file"),
         *(
-            (router(rule), "its rule is more than")
+            (router(rule), "only rules of Host()")
             for rule in (
                 f"{HOST} && ClientIP(`10.0.0.1`)",
                 f"{HOST} && !Path(`/x`)",
@@ -186,33 +189,39 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
                 "(" * 2000,
             )
         ),
-        (traefik("routers.r.tls=true"), "it has no rule"),
+        (traefik("routers.r.tls=true"), "the router has no rule"),
         (router("Host(`a.${OTHER:-}`)"), "ends with a dot"),
         (router("Host(`a.de`, `10.0.0.1`)"), "is not a domain"),
-        (router("Host(`*.a.de`)"), "wildcards only by DNS"),
+        (router("Host(`*.a.de`)"), "wildcard certificates cannot be requested automatically"),
         (router(f"{HOST} && Path(`/a b`)"), "not a plain path"),
         (router(HOST, f"{PORT}=http"), "'http' is not a port"),
         (router(HOST, "services.s.loadbalancer.server.scheme=ftp"), "the scheme 'ftp'"),
-        (router(HOST, "services.s.loadbalancer.server.url=http://b"), "more than a port"),
+        (
+            router(HOST, "services.s.loadbalancer.server.url=http://b"),
+            "only a Traefik service that forwards to a port",
+        ),
         (router(HOST, f"{PORT}=1", f"{PORT.replace('.s.', '.t.')}=2"), "several Traefik services"),
         (router(HOST, "routers.r.service=s@file"), "its service s@file"),
-        (router(HOST, "routers.r.service=api@internal"), "a part of Traefik"),
-        (router(expose=[80, 81]), "none of the ports 80, 81"),
-        (router(restart="no"), "is for a service"),
-        (router(network_mode="none"), "network is none"),
+        (router(HOST, "routers.r.service=api@internal"), "an internal service of Traefik"),
+        (router(expose=[80, 81]), "the route does not specify which of the ports 80, 81 to use"),
+        (router(restart="no"), "only a service can have a domain"),
+        (router(network_mode="none"), "cannot be combined with network: none"),
         (router(network_mode="service:vpn"), "put the domain on vpn"),
-        (router(HOST, f"routers.s.rule={HOST}", "routers.s.middlewares=lan", LAN), "list of visitors"),
+        (
+            router(HOST, f"routers.s.rule={HOST}", "routers.s.middlewares=lan", LAN),
+            "with other allowed addresses",
+        ),
         (nginx(host=",".join(f"a{n}.de" for n in range(65))), "may have 64 domains"),
         (nginx(host=",".join(f"a{n}.de" for n in range(600))), "more than 512 routes"),
-        (nginx(host="~^a"), "has a pattern"),
+        (nginx(host="~^a"), "wildcard and regex hosts are not supported"),
         (nginx(host="a.de", proto="fastcgi"), "VIRTUAL_PROTO"),
         (nginx(host="a.de", path="/x/", dest="/"), "VIRTUAL_DEST"),
         ({"environment": ["VIRTUAL_HOST=a.de", "NETWORK_ACCESS=internal"]}, "NETWORK_ACCESS"),
         (caddy("a.de", basic_auth="x"), "directive basic_auth"),
-        (caddy("a.de:8443"), "more than a name"),
+        (caddy("a.de:8443"), "not a plain host name"),
         (caddy("a.de", "other:80"), "such as {{upstreams 80}}"),
-        ({"labels": ["traefik.frontend.rule=Host:a.de"]}, "no proxy finds"),
-        ({"labels": ["traefik.tcp.routers.r.rule=HostSNI(`*`)"]}, "no proxy finds"),
+        ({"labels": ["traefik.frontend.rule=Host:a.de"]}, "a proxy cannot discover"),
+        ({"labels": ["traefik.tcp.routers.r.rule=HostSNI(`*`)"]}, "a proxy cannot discover"),
     ],
 )
 def test_what_no_domain_can_keep_gives_none_and_a_warning(service: dict, said: str) -> None:
@@ -256,7 +265,7 @@ def test_no_domain_serves_what_a_dropped_router_guarded(guarded: dict, rule: str
 def test_a_redirect_serves_no_more_than_the_router_for_https() -> None:
     web = router(HOST, "routers.r.middlewares=tls", TO_HTTPS, f"routers.s.rule={ADMIN}")
     domains, warnings = deployed(web=web)
-    assert (domains, "it leads to HTTPS" in warnings) == ({"web": ["a.de/admin"]}, True)
+    assert (domains, "the route only redirects to HTTPS" in warnings) == ({"web": ["a.de/admin"]}, True)
 
 
 def test_a_list_of_addresses_for_a_path_warns_of_longer_names() -> None:

@@ -93,4 +93,4 @@ def test_proxy_protocol_is_for_each_published_tcp_port_that_leads_to_a_named_por
 def test_proxy_protocol_for_anything_else_is_refused(ports, value) -> None:
     _, _, (wrong,) = read_all(f"services: {{web: {{image: web, {ports}, x-proxy_protocol: {value}}}}}")
     assert "services.web.x-proxy_protocol" in wrong
-    assert "it has to be a TCP port of the container that  ports  publishes" in wrong
+    assert "the value must be a TCP port of the container that is listed in  ports," in wrong

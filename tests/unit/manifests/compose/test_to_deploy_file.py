@@ -23,7 +23,7 @@ from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.compose.test_assembly import Texts
 
 FILES = {".env": "LEVEL=info # or debug\nNAME='$x'\nBOTH=${LEVEL}-${TAG}\n"}
-ZONE = "does not set the node's time zone: write  TZ: Europe/Berlin  in  environment"
+ZONE = "does not give the container the node's time zone: set  TZ: Europe/Berlin  in  environment"
 AROUND = {"TAG": "9", "HOME": "/root"}
 
 
@@ -68,7 +68,7 @@ def test_corners_of_the_specification_mean_what_it_says() -> None:
     _, _, (wrong,) = read_all(
         "services: {web: {image: web, volumes: [{type: image, source: a, target: /a}]}}"
     )
-    assert "no mounts of type image" in wrong
+    assert "mounts of type image are not supported" in wrong
     assert one("env_file: [{path: .env, format: raw}]").env == {
         "LEVEL": "info # or debug", "NAME": "'$x'", "BOTH": "${LEVEL}-${TAG}",
     }  # fmt: skip
@@ -214,9 +214,12 @@ services:
 """
     workloads, lost, wrong = read_all(text)
     assert lost == [
-        "5 services.my_web.ports is ignored: with the host's network it has all ports of its node",
+        (
+            "5 services.my_web.ports is ignored: with host networking, the service uses the node's ports "
+            "directly"
+        ),
         f"6 services.my_web.volumes[1] {ZONE}",
-        "10 services.my_web.environment.A has nothing for NOPE, which is not set",
+        "10 services.my_web.environment.A uses an empty value for NOPE, which is not set",
     ]
     places = ["privileged", "pid", "restart", "devices[1]", "secrets[0]"]
     refused = [
@@ -233,7 +236,10 @@ def test_what_is_lost_of_many_services_is_told_once() -> None:
     root, _ = read(f"services:\n{services}  t: {{image: web, build: .}}\n".encode())
     lost = convert(root, AROUND, load, "shop").lost
     assert [f"{notice.line} {notice.path} {notice.text}" for notice in grouped(lost)] == [
-        "2 uts of 14 services is ignored: each container has the engine's default",
+        (
+            "2 uts of 14 services is ignored: each container uses the container engine's default for this "
+            "namespace"
+        ),
     ]
     option = "security_opt: [a=b, c=d]"
     for text, place in (
@@ -273,7 +279,7 @@ def test_a_device_is_asked_for_by_its_path_and_found_at_the_path_behind_the_colo
 @pytest.mark.parametrize("device", ["vendor.com/device=x", "/etc/passwd", "/dev/../etc/passwd:/dev/x"])
 def test_what_is_no_device_is_refused(device: str) -> None:
     (told,) = read_all(f"services: {{web: {{image: web, devices: ['{device}']}}}}")[2]
-    assert "it has to be below /dev" in told
+    assert "a device must be a path under /dev" in told
 
 
 def test_secrets_of_the_cluster_and_of_the_file_are_found_under_the_names_that_the_file_says() -> None:
@@ -363,7 +369,10 @@ services:
         ("/a", "/b"),
     )
     assert lost == [
-        "5 services.debug and 1 more are left out: they are for the profile debug (COMPOSE_PROFILES=debug)"
+        (
+            "5 services.debug and 1 more are not deployed: they are in the inactive profile debug (to activate, "
+            "set COMPOSE_PROFILES=debug)"
+        )
     ]
     assert not wrong
     assert workloads.keys() == {"base", "web"}
@@ -425,8 +434,8 @@ configs:
     assert plain["/etc/app.conf"] == {"file": "./app.conf", "executable": "true"}
     assert plain["/key"] == {"content": "9"}
     assert [one.text for one in refused] == [
-        "there is no 'none' among the configs at the top of the file",
-        "the config far has to have a file or a content in this file",
+        "the config 'none' is not defined in the top-level configs",
+        "the config far must have a file or a content key in this Compose file",
     ]
 
 
@@ -454,7 +463,7 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
     workloads, lost, wrong = read_all(f"services: {{web: {{image: web, {chosen}}}}}")
     assert (workloads["web"].resources.gpus, wrong) == (2, [])
     assert [line.rpartition(".")[2] for line in lost] == [
-        "device_ids is ignored: each node chooses free GPUs",
+        "device_ids is ignored: the node chooses which of its free GPUs the service gets",
         "options is ignored",
     ]
     for every in (
@@ -463,7 +472,11 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
         RESERVE % "{capabilities: [gpu], count: all}",
     ):
         workloads, (notice,), wrong = read_all(f"services: {{web: {{image: web, {every}}}}}")
-        assert (workloads["web"].resources.gpus, "gets one GPU" in notice, wrong) == (1, True, [])
+        assert (workloads["web"].resources.gpus, "gives the service only one GPU" in notice, wrong) == (
+            1,
+            True,
+            [],
+        )
     (fault,) = read_all("services: {web: {image: web, %s}}" % (RESERVE % "{capabilities: [tpu]}"))[2]
     assert "devices" in fault
 
@@ -471,7 +484,7 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
 @pytest.mark.parametrize("key", ["domain", "domains"])
 def test_the_key_of_a_deploy_file_for_domains_is_refused_with_the_extension(key: str) -> None:
     _, _, wrong = read_all(f"services: {{web: {{image: web, {key}: shop.local}}}}")
-    assert wrong == [f"1 services.web.{key} Compose has no such key; did you mean x-domain?"]
+    assert wrong == [f"1 services.web.{key} unknown Compose key; did you mean x-domain?"]
 
 
 def test_a_misspelt_key_is_refused_with_the_one_that_was_meant_and_a_new_one_is_left_out() -> None:
@@ -488,12 +501,12 @@ services:
     healthcheck: {test: "true", intervall: 5s}
 """)
     assert wrong == [
-        "2 service Compose has no such key; did you mean services?",
-        "6 services.web.enviroment Compose has no such key; did you mean environment?",
-        "7 services.web.env Compose has no such key; did you mean environment?",
-        "11 services.web.healthcheck.intervall Compose has no such key; did you mean interval?",
-        "10 services.web.deploy.replica Compose has no such key; did you mean replicas?",
-        "10 services.web.deploy.resources.limits.cpu Compose has no such key; did you mean cpus?",
+        "2 service unknown Compose key; did you mean services?",
+        "6 services.web.enviroment unknown Compose key; did you mean environment?",
+        "7 services.web.env unknown Compose key; did you mean environment?",
+        "11 services.web.healthcheck.intervall unknown Compose key; did you mean interval?",
+        "10 services.web.deploy.replica unknown Compose key; did you mean replicas?",
+        "10 services.web.deploy.resources.limits.cpu unknown Compose key; did you mean cpus?",
     ]
     assert lost == ["8 services.web.teleport is ignored"]
 
@@ -529,7 +542,7 @@ def test_each_port_of_a_range_is_published(port: str, published: list[tuple[int,
 @pytest.mark.parametrize("port", ["8000-8002:80-81", "8002-8000:82-80", "1-999:1-999"])
 def test_ranges_of_two_lengths_or_of_too_many_ports_are_refused(port: str) -> None:
     _, _, faults = read_all(f'services: {{web: {{image: web, ports: ["{port}"]}}}}')
-    assert [fault for fault in faults if "both ranges have to be of one length" in fault]
+    assert [fault for fault in faults if "both port ranges must have the same length" in fault]
 
 
 def test_what_compose_does_anyway_is_done_without_a_word() -> None:
@@ -598,7 +611,7 @@ networks: {front: }
     [
         ("a: {depends_on: [nobody], image: i}", "there is no service nobody"),
         ("a: {depends_on: [b], image: i}, b: {depends_on: [c], image: i}, c: {depends_on: [a], image: i}",
-         "a and b wait for each other"),
+         "a and b depend on each other, so neither can start"),
         ("a: {depends_on: {b: {condition: well}}, image: i}, b: {image: i}", "'well' is not known"),
     ],
 )  # fmt: skip
@@ -660,7 +673,7 @@ def test_a_service_has_the_network_of_another_one() -> None:
         assert (together.network_of, together.after) == (mode.partition(":")[2], {"vpn": Condition.STARTED})
     _, _, wrong = read_all(text % ("torrent", "container:other"))
     assert wrong == [
-        "1 services.torrent there is no other service other in this file, whose network it could have"
+        "1 services.torrent cannot share the network of other: this file has no other service with that name"
     ]
 
 
@@ -677,7 +690,12 @@ def test_all_variables_that_are_not_set_stand_in_one_warning() -> None:
     environment = ", ".join(f"{name}: '${name}'" for name in names)
     _, lost, wrong = read_all(f"services: {{web: {{image: web, environment: {{{environment}}}}}}}")
     unset = f"{', '.join(names[:12])} and 26 more"
-    assert lost == [f"1 services.web.environment.V00 and others lack variables that are not set: {unset}"]
+    assert lost == [
+        (
+            "1 services.web.environment.V00 and other fields use empty values for variables that are not set: "
+            f"{unset}"
+        )
+    ]
     assert not wrong
 
 
@@ -687,7 +705,9 @@ services:
   web: {image: w, ports: ["80:80", "53:53/udp", "[::]:81:81", "0.0.0.0:81:81"]}
   api: {image: a, ports: ["8080:80", "80:8000", "53:53"]}
 """)
-    assert wrong == ["4 services.api.ports[1] port 80 leads to web already, by line 3: publish another one"]
+    assert wrong == [
+        "4 services.api.ports[1] port 80 is already published for web in line 3: choose another port"
+    ]
 
 
 @pytest.mark.parametrize("port", ['"3100"', "{target: 3100}", '"127.0.0.1::3100"', '"3100-3100"'])
@@ -698,7 +718,9 @@ def test_a_port_without_a_number_outside_is_published_under_its_own_unless_someb
     assert not lost + wrong
     workloads, lost, wrong = read_all(text % (port, 3100))
     assert workloads["a"].ports == ()
-    assert "is not published: b has port 3100. For another one, write  PORT:3100" in lost[0]
+    assert (
+        "is not published: b already uses port 3100. To publish on another port, write  PORT:3100" in lost[0]
+    )
     assert not wrong
     root, _ = read((text % (port, 80)).encode())
     taken = convert(root, {}, load, "shop", taken=lambda app: {(3100, False): f"not {app}"})
@@ -707,7 +729,7 @@ def test_a_port_without_a_number_outside_is_published_under_its_own_unless_someb
 
 def test_a_service_without_an_image_is_told_so_once() -> None:
     _, _, wrong = read_all("services: {a: {command: serve, init: true}, b: {image: , ports: [80]}}")
-    assert wrong == [f"1 services.{name} it has neither image nor build" for name in "ab"]
+    assert wrong == [f"1 services.{name} the service must have an image or a build section" for name in "ab"]
 
 
 def with_network(service: str, network: str) -> tuple[SubmitRequest, list[str]]:
@@ -767,7 +789,7 @@ def test_what_holds_anyway_gives_no_warning() -> None:
 def test_a_part_of_a_volume_is_refused_and_not_mounted_whole() -> None:
     mount = "{type: volume, source: data, target: /data, volume: {subpath: web}}"
     _, _, (wrong,) = read_all(f"services: {{web: {{image: web, volumes: [{mount}]}}}}")
-    assert "volume.subpath a service gets all of a volume" in wrong
+    assert "volume.subpath mounting a subfolder of a volume" in wrong
 
 
 def test_directories_in_memory_get_the_size_that_the_file_names() -> None:
@@ -787,7 +809,7 @@ def test_notices_about_keys_in_a_list_name_those_keys() -> None:
         ("cap_add: [SYS_ADMIN]", "the capability SYS_ADMIN"),
         ("ipc: host", "the host's IPC namespace"),
         ("volumes: ['/run/user/1000/podman/podman.sock:/s:ro']", "the engine's socket"),
-        ("volumes: ['/var/lib:/s:ro']", "no device can share /var/lib"),
+        ("volumes: ['/var/lib:/s:ro']", "no node can share /var/lib"),
         (f"networks: {{default: {{aliases: {[f'n{number}' for number in range(40)]}}}}}", "41 names"),
     ],
 )

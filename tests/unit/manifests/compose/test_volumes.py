@@ -92,7 +92,9 @@ def test_a_folder_that_is_not_there_yet_is_a_volume_named_after_it() -> None:
     ]
     assert not refused
     (told,) = lost
-    assert told.startswith("services.web.volumes[2] and others start as empty volumes that no other app sees")
+    assert told.startswith(
+        "services.web.volumes[2] and other mounts start as empty volumes that other apps cannot see"
+    )
     assert "swarmlet share /home/ana/x /srv/x  on its node" in told
 
 
@@ -136,19 +138,23 @@ def test_a_folder_that_cannot_be_brought_is_refused_with_the_reason() -> None:
 
 def test_a_file_that_is_missing_is_named_before_anything_starts() -> None:
     _, _, (told,) = one("./nginx.conf:/etc/nginx/nginx.conf")
-    assert "there is no file ./nginx.conf beside this file: create it first" in told
+    assert "there is no file ./nginx.conf next to the Compose file: create it first" in told
     _, _, (told,) = one("/opt/app/cert.p12:/cert.p12:ro")
-    assert "there is no file /opt/app/cert.p12 on this machine: put it there, and it will be uploaded" in told
+    assert "there is no file /opt/app/cert.p12 on this machine: create it, and deploy will upload it" in told
 
 
 def test_folders_to_read_that_are_missing_are_empty_with_one_warning() -> None:
     web, (told,), refused = one("./site:/site:ro")
     assert web["volumes"] == [{"name": "site", "path": "/site", "read_only": "true"}]
-    assert told == "services.web.volumes[0] is empty: there is no ./site here, or nothing in it"
+    assert (
+        told
+        == "services.web.volumes[0] is empty: ./site does not exist on this machine, or contains no files"
+    )
     assert not refused
     _, (told,), refused = one("./site:/site:ro", "./more:/more:ro", "./data:/data")
-    assert (
-        told == "services.web.volumes[0] and others are empty: ./site, ./more are not here, or have no files"
+    assert told == (
+        "services.web.volumes[0] and other mounts are empty: ./site, ./more do not exist on this "
+        "machine, or contain no files"
     )
     assert not refused
 
@@ -219,7 +225,7 @@ def test_a_folder_that_a_device_lends_is_asked_for_by_its_name() -> None:
     }
     assert not lost + refused
     _, _, (told,) = one("/srv/films:/films")
-    assert "/srv/films is shared read-only: write :ro" in told
+    assert "the host folder /srv/films is shared read-only: add :ro" in told
 
 
 def test_a_folder_to_read_that_nobody_lends_is_refused_with_the_setting_that_lends_it() -> None:
@@ -260,10 +266,11 @@ def apart(writer: str, reader: str) -> list[str]:
 def test_a_folder_inside_another_is_said_to_be_apart_with_a_way_to_share() -> None:
     (notice,) = apart("./data:/data", "./data/media:/m:ro")
     assert notice == (
-        "services.r.volumes[0] does not share its files: ./data of w is kept apart from ./data/media. "
-        "To share them, write  ./data:/data:ro  here, and let r use /data/media"
+        "services.r.volumes[0] does not share files as in Docker Compose: ./data of w is stored separately "
+        "from ./data/media. To share the files, change this entry to  ./data:/data:ro, and let r use "
+        "/data/media"
     )
-    assert "leave this entry out, and let w use /d/x" in apart("/srv/d:/d, /srv/d/x:/x", "")[0]
+    assert "remove this entry, and let w use /d/x" in apart("/srv/d:/d, /srv/d/x:/x", "")[0]
     assert apart("/home/ana/papers:/p", "~/papers/new:/n")
     assert apart("./data:/data, ./data/x:/data/x", "./data:/data")
 
@@ -291,7 +298,7 @@ def test_a_fixed_name_that_another_application_may_mean_is_said_not_to_be_shared
 def test_a_folder_that_has_to_be_there_is_refused_when_it_is_not() -> None:
     entry = "{type: bind, source: %s, target: /d, bind: {create_host_path: false}}"
     for source in ("./data", "/srv/data"):
-        assert f"there is no {source} here" in one(entry % source)[2][0]
+        assert f"{source} does not exist on this machine" in one(entry % source)[2][0]
     for source in ("./conf", "./empty", "/home/ana/papers"):
         assert not one(entry % source)[2]
 

@@ -41,14 +41,14 @@ def test_the_top_of_a_file_gives_its_backup_to_every_workload_and_nodes_never_ge
     ("top", "db", "web", "fault"),
     [
         ("{command: x}", "", "", "1 a backup command runs inside one workload"),
-        ("nightly", "", "", "1 it has to be a map"),
+        ("nightly", "", "", "1 the value must be a mapping"),
         (NIGHTLY.replace("3}", "many}"), "", "", "1 'many' is not a whole number"),
         (NIGHTLY, "{keep: 0}", "", "4 it may be a whole number from 1 to 1000"),
         (NIGHTLY, "{schedule: often}", "", "4 backup.schedule "),
-        (NIGHTLY, "", "{folder: usb}", "5 backup.folder is 'usb', and that of db is 'nas'"),
-        ("", NIGHTLY, NIGHTLY.replace("0 3", "0 4"), "5 backup.schedule is '0 4 * * *', and that of db"),
-        ("", "{folder: nas}", "", "4 backup.folder is for backups at set times"),
-        ('{schedule: "0 3 * * *"}', "", "", "1 backup.schedule needs backup.folder"),
+        (NIGHTLY, "", "{folder: usb}", "5 backup.folder is 'usb' here, but for db it is 'nas'"),
+        ("", NIGHTLY, NIGHTLY.replace("0 3", "0 4"), "5 backup.schedule is '0 4 * * *' here, but for db"),
+        ("", "{folder: nas}", "", "4 backup.folder applies only to scheduled backups"),
+        ('{schedule: "0 3 * * *"}', "", "", "1 backup.schedule requires backup.folder"),
     ],
 )
 def test_a_backup_that_cannot_be_is_told_once_with_its_line(top, db, web, fault, is_compose) -> None:

@@ -29,7 +29,7 @@ def test_other_comments_are_no_block(text):
 @pytest.mark.parametrize(
     ("line", "fault"),
     [
-        ("dependencies = [", "no TOML"),
+        ("dependencies = [", "not valid TOML"),
         ('dependencies = "rich"', "a list"),
         ("requires-python = 3.12", "a range"),
         ('requires-python = "3.12"', "a range"),
@@ -54,10 +54,13 @@ def test_a_range_allows_the_versions_that_packaging_does(clauses, minor):
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ('# /// script \n# dependencies = ["a"]\n# ///', "line 1: the block is ignored"),
-        ('#!/bin/python\n# /// script\n\n# dependencies = ["a"]\n# ///', "line 3: the block is ignored"),
-        ('# /// script\n# dependencies = ["a"]\nimport a', "line 3: the block is ignored"),
-        ('# /// script\n# dependencies = ["a"]\n# /// ', "line 3: the block is ignored"),
+        ('# /// script \n# dependencies = ["a"]\n# ///', "line 1: the script block is ignored"),
+        (
+            '#!/bin/python\n# /// script\n\n# dependencies = ["a"]\n# ///',
+            "line 3: the script block is ignored",
+        ),
+        ('# /// script\n# dependencies = ["a"]\nimport a', "line 3: the script block is ignored"),
+        ('# /// script\n# dependencies = ["a"]\n# /// ', "line 3: the script block is ignored"),
         ('# /// script\n#\n# requirements = ["a"]\n# ///', "line 3: requirements is ignored"),
         (
             '# /// script\n# dependencies = [\n#  "a==1",\n# "b>=1"]\n# [tool.uv]\n# no-index = true\n# ///',

@@ -50,10 +50,10 @@ def test_the_block_of_the_script_that_runs_says_what_the_file_does_not(fields, a
 @pytest.mark.parametrize(
     ("fields", "fault"),
     [
-        ("kind: python, source: app, python_version: 3.11", "it requires Python >=3.12, not 3.11"),
+        ("kind: python, source: app, python_version: 3.11", "the script requires Python >=3.12, not 3.11"),
         ("kind: python, source: app, python_version: 3.12.4", "a minor version such as 3.12"),
         ("kind: python, source: app, python_version: [3.12]", "a minor version such as 3.12"),
-        ("command: [ls], python_version: 3.12", "write  kind: python  beside it"),
+        ("command: [ls], python_version: 3.12", "add  kind: python  to the workload"),
     ],
 )
 def test_a_version_that_cannot_hold_is_a_fault(fields, fault) -> None:
@@ -62,7 +62,7 @@ def test_a_version_that_cannot_hold_is_a_fault(fields, fault) -> None:
 
 
 def command(root: Value) -> object:
-    held = root.content["workloads"].content["web"].content["command"].content  # type: ignore[index, union-attr, call-overload]
+    held = root.content[("workloads")].content["web"].content["command"].content  # type: ignore[index, union-attr, call-overload]
     return [one.content for one in held] if isinstance(held, list) else held
 
 
@@ -91,19 +91,19 @@ def test_the_source_runs_unless_a_command_says_otherwise(fields: str, runs: obje
 def test_requirements_are_a_list_or_the_name_of_a_file(asked: str, needed: tuple[str, ...]) -> None:
     root, found, faults = looked(f"kind: python, source: app, requirements: {asked}")
     assert (found, faults) == ({"web": needed}, [])
-    assert "requirements" not in root.content["workloads"].content["web"].content  # type: ignore[index, union-attr, operator, call-overload]
+    assert ("requirements") not in root.content["workloads"].content["web"].content  # type: ignore[index, union-attr, operator, call-overload]
 
 
 @pytest.mark.parametrize(
     ("fields", "said"),
     [
-        ("kind: python, source: empty", "it has no __main__.py to run"),
+        ("kind: python, source: empty", "the folder has no __main__.py to run"),
         (
             "kind: python, source: sensor.py, command: [--fast]",
-            "the command has to begin with the script: [sensor.py, --fast",
+            "the command must begin with the script: [sensor.py, --fast",
         ),
-        ("command: x, requirements: [a]", "write  kind: python  beside it"),
-        ("kind: python, source: app, requirements: [{a: b}]", "it has to be a package such as"),
+        ("command: x, requirements: [a]", "add  kind: python  to the workload"),
+        ("kind: python, source: app, requirements: [{a: b}]", "the value must be a package such as"),
         ("kind: python, source: app, requirements: dev.txt", "there is no file dev.txt"),
     ],
 )

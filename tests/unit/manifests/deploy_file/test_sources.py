@@ -78,11 +78,14 @@ workloads:
             "4 workloads.c.source: an image already contains its program:"
             " use  files  to add files to the container"
         ),
-        "5 workloads.d.files: files has the path '../b': it may lead to a file below",
+        (
+            "5 workloads.d.files: files has the invalid path '../b': it must be a file path without empty "
+            "components, . or .."
+        ),
         f"5 workloads.d.files.a: {tmp_path}/none: no such file or directory",
-        f"5 workloads.d.files.c: it has to be a file or a string: {SHAPES}",
-        f"5 workloads.d.files.d: it has to be a file or a string: {SHAPES}",
+        f"5 workloads.d.files.c: the value must be a file or a string: {SHAPES}",
+        f"5 workloads.d.files.d: the value must be a file or a string: {SHAPES}",
         "6 workloads.e.files: files has the path 'app.conf' twice",
-        f"6 workloads.e.files[0]: it has to be a path: {SHAPES}",
+        f"6 workloads.e.files[0]: the value must be a path: {SHAPES}",
         "7 workloads.f.source: add the command to run, such as  command: [./start.sh]",
     ]

@@ -156,7 +156,7 @@ def test_topology_keys_spread_the_replicas_as_a_preference(strictness: str) -> N
     listed = ", ".join(f"{{maxSkew: 1, topologyKey: {key}, whenUnsatisfiable: {strictness}}}" for key in keys)
     pod = workload(pod=f"topologySpreadConstraints: [{listed}]")
     assert only(pod).spread_by == ("topology.kubernetes.io/zone", "rack")
-    assert ("is a preference here" in warnings(pod)) is (strictness == "DoNotSchedule")
+    assert ("is treated as a preference" in warnings(pod)) is (strictness == "DoNotSchedule")
 
 
 def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
@@ -173,7 +173,7 @@ def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
         (workload(pod="securityContext: {runAsGroup: 5}"), "without runAsUser"),
         (workload(container="livenessProbe: {tcpSocket: {host: db, port: 1}}"), "connects to the pod itself"),
         (workload(pod="initContainers: [{name: b, image: b, restartPolicy: Always}]"), "starts after"),
-        (workload(container="}, {name: b, image: b", spec="replicas: 2"), "are not spread"),
+        (workload(container="}, {name: b, image: b", spec="replicas: 2"), "cannot be spread over nodes"),
     ],
 )
 def test_what_is_otherwise_here_gets_a_warning(pod: dict[str, object], words: str) -> None:
@@ -223,7 +223,7 @@ def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
     assert only(web, service("web"), namespace, together=True).together
     assert not only(web | made("Deployment", "web", annotations), together=True).together
     warned = warnings(service("web"), web, namespace, deployed=EARLIER)
-    assert "the name web is not found: Deployment web is spread" in warned
+    assert "the name web does not resolve: Deployment web is spread" in warned
 
 
 @pytest.mark.parametrize(
@@ -298,7 +298,7 @@ def test_services_and_ports_beyond_the_limits_get_a_warning_and_refuse_no_pod() 
     others = [first | made("Service", f"s{one:02}") for one in range(1, MOST_SERVICES + 1)]
     kept = only(workload(), first, *others).pod.services
     assert [len(one.ports) for one in kept] == [MOST_SERVICE_PORTS] * MOST_SERVICES
-    assert "is not found as s32" in warnings(workload(), first, *others)
+    assert "this pod cannot be reached as s32" in warnings(workload(), first, *others)
     assert "the first 100" in warnings(first, workload())
 
 
@@ -314,7 +314,7 @@ def test_without_service_links_the_variables_of_a_service_stay_as_they_are_writt
     web = only(*objects)
     assert (web.container.entrypoint, web.command) == (("$(DB_SERVICE_HOST)",), ("own",))
     assert web.env["A"] == "$(DB_SERVICE_HOST)"
-    assert "$(DB_SERVICE_HOST) stays as it is written" in warnings(*objects)
+    assert "$(DB_SERVICE_HOST) is not expanded" in warnings(*objects)
 
 
 def test_names_that_will_not_be_found_get_a_warning() -> None:
@@ -325,10 +325,10 @@ def test_names_that_will_not_be_found_get_a_warning() -> None:
     ):
         assert words in warnings(web, *db, deployed=EARLIER)
         assert "not found" not in warnings(web, *db)
-    assert "has the network of its node" in warnings(workload("web", "args: [db]", "hostNetwork: true"), *db)
+    assert "uses the host network" in warnings(workload("web", "args: [db]", "hostNetwork: true"), *db)
     process = workload("web", "args: [db]", "runtimeClassName: swarmlet-process")
     assert "$SWARM_SERVICE_" in warnings(process, *db)
-    assert "it selects no workload" in warnings(service("db"))
+    assert "the Service does not select any workload" in warnings(service("db"))
     several = workload("db", kind="StatefulSet", spec="serviceName: db, replicas: 2")
     assert only(several, service("db")).container.numbered
 
@@ -358,8 +358,8 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
 @pytest.mark.parametrize(
     ("manifest", "start"),
     [
-        (workload(container="imge: x"), f"{FIRST}.imge: there is no such field here; did you mean image?"),
-        (workload(container="env: {A: b}"), f"{FIRST}.env: it has to be a list"),
+        (workload(container="imge: x"), f"{FIRST}.imge: unknown field; did you mean image?"),
+        (workload(container="env: {A: b}"), f"{FIRST}.env: the value must be a list"),
         (
             workload(container="resources: {limits: {memory: 1GB}}"),
             f"{FIRST}.resources.limits.memory: '1GB' is no",
@@ -372,11 +372,11 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
         (workload(container="}, {name: b, image: b", kind="Job"), f"{POD}.containers: 2 containers"),
         (
             workload(spec="replicas: 2", **WITH_CLAIM),
-            f"{POD}.volumes[0].persistentVolumeClaim: a volume stays",
+            f"{POD}.volumes[0].persistentVolumeClaim: several replicas cannot share a volume: run",
         ),
         (workload("Web"), "metadata.name: 'Web' is not"),
-        (made("Secret", "s", "data: {a: 'not base64!'}"), "data.a: it is not base64"),
-        (made("HTTPRoute", "web"), "kind: the Gateway API is not read: write an Ingress"),
+        (made("Secret", "s", "data: {a: 'not base64!'}"), "data.a: the value is not base64"),
+        (made("HTTPRoute", "web"), "kind: the Gateway API is not supported: write an Ingress"),
         (
             made("Service", "web") | {"apiVersion": "serving.knative.dev/v1"},
             "kind: Service is a custom resource",
@@ -412,7 +412,7 @@ def test_a_pod_that_gets_another_name_than_kubectl_shows_is_warned_of() -> None:
 
 def test_two_kinds_cannot_have_one_name() -> None:
     (refusal,) = converted(workload(), workload(kind="Job")).refusals
-    assert refusal.text == "Job web is the workload web too: rename one of them"
+    assert refusal.text == "Job web would get the same workload name, web: rename one of them"
 
 
 def damaged(value: Any, wrong: Any) -> Iterator[Any]:

@@ -57,7 +57,7 @@ def test_a_deployed_pod_changes_only_with_its_own_object_and_says_so(web: Object
     assert [replace(request, pod=PodNetwork()) for request in renewed.workloads] == [
         *converted(web).workloads
     ]
-    assert "from this change on" in str(renewed.warnings)
+    assert "after this change," in str(renewed.warnings)
 
 
 def test_a_load_balancer_leaves_a_port_to_the_namespace_that_has_it() -> None:
@@ -153,9 +153,9 @@ ROLLING = "strategy: {rollingUpdate: {maxUnavailable: 25%}}"
                 )
             ],
             {},
-            "one volume",
+            "the same volume",
         ),
-        ([workload(), service("web", spec="clusterIP: None")], {}, "it runs together"),
+        ([workload(), service("web", spec="clusterIP: None")], {}, "the pods run together"),
         ([workload(spec=ROLLING), service("web", spec="clusterIP: None")], {}, ""),
     ],
 )

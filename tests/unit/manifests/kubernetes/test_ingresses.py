@@ -96,7 +96,7 @@ def test_rules_become_domains_without_a_remark(manifest: Object, expected: list[
     ("manifest", "words"),
     [
         *(
-            (ingress(notes={name: "x"}), "only password")
+            (ingress(notes={name: "x"}), "only protection")
             for name in (
                 f"{NGINX}auth-url",
                 f"{NGINX}auth-tls-secret",
@@ -107,8 +107,8 @@ def test_rules_become_domains_without_a_remark(manifest: Object, expected: list[
                 "example.com/basic-auth",
             )
         ),
-        (ingress(notes={f"{NGINX}denylist-source-range": "10.0.0.1"}), "one list of visitors"),
-        (ingress(notes={"haproxy.org/allow-list": "10.0.0.1"}), "one list of visitors"),
+        (ingress(notes={f"{NGINX}denylist-source-range": "10.0.0.1"}), "one kind of address list"),
+        (ingress(notes={"haproxy.org/allow-list": "10.0.0.1"}), "one kind of address list"),
         (ingress(notes={f"{NGINX}rewrite-target": "/"}), "unchanged"),
         (ingress(notes={f"{NGINX}use-regex": "true"}), "unchanged"),
         (ingress(notes={f"{TRAEFIK}router.pathmatcher": "PathRegexp"}), "unchanged"),
@@ -121,11 +121,11 @@ def test_rules_become_domains_without_a_remark(manifest: Object, expected: list[
         (ingress(rule("pathType: Regex")), "is not known"),
         (ingress(rule("pth: /a")), "did you mean path"),
         (ingress(rule(host="10.0.0.1")), "is not a domain"),
-        (ingress(rule(host="*.example.com")), "wildcards only by DNS"),
+        (ingress(rule(host="*.example.com")), "wildcard certificates cannot be requested automatically"),
         (ingress(rule(backend="{}")), "backend: it is missing"),
-        (ingress(rule(backend="{serviceName: web, servicePort: 80}")), "of v1beta1"),
-        (ingress(rule(backend="{service: {name: web, port: 80}}")), "has to be a map"),
-        (ingress(rule(backend="{service: {name: web}}")), "either its  number"),
+        (ingress(rule(backend="{serviceName: web, servicePort: 80}")), "belongs to v1beta1"),
+        (ingress(rule(backend="{service: {name: web, port: 80}}")), "the value must be a mapping"),
+        (ingress(rule(backend="{service: {name: web}}")), "either the port's  number"),
         (ingress(rule(backend="{service: {name: web, port: {number: 70000}}}")), "1 to 65535"),
         (ingress(""), "spec.rules: it is missing"),
         (ingress(", ".join([rule()] * 257)), "split it"),
@@ -145,17 +145,17 @@ def test_a_refused_ingress_gives_no_domain_and_is_left_out_only_whole(manifest: 
 @pytest.mark.parametrize(
     ("objects", "words", "count"),
     [
-        ([ingress(rule(host=""))], "a domain needs a name", 0),
-        ([ingress("", f"defaultBackend: {TO_WEB}")], "a domain needs a name", 0),
+        ([ingress(rule(host=""))], "a host name is required", 0),
+        ([ingress("", f"defaultBackend: {TO_WEB}")], "a host name is required", 0),
         ([ingress(rule(backend="{resource: {kind: Bucket, name: a}}"))], "pods only", 0),
         ([ingress(rule(backend=TO_WEB.replace("web", "db")))], "no Service db", 0),
-        ([ingress(rule(backend=TO_WEB.replace("80", "53")))], "no such port", 0),
+        ([ingress(rule(backend=TO_WEB.replace("80", "53")))], "no such TCP port", 0),
         ([ingress(), service("web", "{port: 80, targetPort: other}")], "has no port other", 0),
-        ([ingress(), service("web", selects="db")], "selects no workload", 0),
+        ([ingress(), service("web", selects="db")], "the Service does not select any workload", 0),
         ([ingress(rule(host="*.example.com"), "tls: [secretName: tls]")], "create the Secret", 0),
         ([ingress(spec="tls: [secretName: a]"), made("Secret", "a", "stringData: {a: b}")], "tls.crt", 1),
         ([ingress(notes={f"{NGINX}proxy-body-size": "8m"})], "no such setting", 1),
-        ([ingress(notes={f"{NGINX}canary": "true"})], "the Ingress is left out", 0),
+        ([ingress(notes={f"{NGINX}canary": "true"})], "so this Ingress is ignored", 0),
         ([ingress(f"{rule()}, {rule()}")], f"has {HOST} too", 1),
         ([ingress(name="a"), ingress(name="b")], "in place of Ingress b", 1),
         ([made("IngressClass", "nginx")], "serves every Ingress", 0),
@@ -229,7 +229,7 @@ def test_a_program_of_the_last_release_refuses_ingresses_and_ends_no_domain() ->
 def test_too_many_domains_for_a_pod_are_refused_on_both_sides() -> None:
     many = ingress(", ".join(rule(f"path: /{number}") for number in range(65)))
     for result in (converted(many, WEB, SERVICE), converted(WEB, SERVICE, many)):
-        assert "may have 64 hosts and paths" in result.refusals[0].text
+        assert "can have at most 64 Ingress hosts and paths" in result.refusals[0].text
 
 
 _WORDS = "rules host http paths path pathType backend defaultBackend service name port number tls hosts"

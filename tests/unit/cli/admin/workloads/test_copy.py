@@ -76,7 +76,7 @@ def test_a_link_of_an_earlier_copy_is_named_and_never_written_through(tmp_path: 
         [],
         [f"{copy}/a is a link to ../mine"],
     )
-    assert fetched(copy, entry("app/a")).left_out == [f"{copy}/a: it leads out of the copy"]
+    assert fetched(copy, entry("app/a")).left_out == [f"{copy}/a: the path points outside the destination"]
     assert (tmp_path / "mine").read_text() == "old"
 
 
@@ -110,7 +110,7 @@ def test_the_copy_itself_is_never_a_link(tmp_path: Path) -> None:
     with pytest.raises(SwarmletError) as refused:
         fetch(tmp_path / "app", Archive(link), Remarks([], []))
     assert "it is a link to /etc/localtime" in refused.value.what
-    assert refused.value.next == "copy that by itself:  stratoswarm cp web:/etc/localtime ."
+    assert refused.value.next == "copy the link's target instead:  stratoswarm cp web:/etc/localtime ."
     assert not list(tmp_path.iterdir())
 
 
@@ -125,6 +125,6 @@ def test_a_file_that_shrinks_or_goes_while_it_is_sent_is_named_and_the_rest_come
     with tarfile.open(fileobj=io.BytesIO(header + b"".join(pieces))) as archive:
         assert archive.getnames() == ["a", "c"]
     assert left_out == [
-        f"{tmp_path}/a: it became shorter while it was read, and its copy ends in zeros",
+        f"{tmp_path}/a: the file was truncated while it was being read, so the copy is padded with zeros",
         f"{tmp_path}/b: no such file or directory",
     ]

@@ -70,7 +70,7 @@ def test_services_move_until_all_are_well_and_a_task_stays(capsys: pytest.Captur
     assert args.run(args, cluster, Renderer(color=False)) == 0
     printed = capsys.readouterr()
     assert printed.out == "lamp replica 0: pi to nas\n"
-    assert printed.err.startswith("1 workload(s) that run once stay where they are")
+    assert printed.err.startswith("1 workload(s) that run only once were not moved")
     assert cluster.asked == ["POST /v1/workloads/ab12/rebalance"] * 2
 
 

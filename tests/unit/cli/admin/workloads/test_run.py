@@ -125,7 +125,7 @@ def test_what_is_held_up_says_why_once_and_when_it_was_waited_for_long_enough(
 def test_logs_of_what_was_stopped_before_it_ran_are_empty(capsys: pytest.CaptureFixture[str]) -> None:
     item = msgspec.structs.replace(RUNNING, state=WorkloadState.STOPPED, assignments=())
     assert spoken(item, "logs", "lamp") == Exit.DONE
-    assert capsys.readouterr() == ("", "lamp wrote nothing: it is stopped and never ran\n")
+    assert capsys.readouterr() == ("", "lamp has no logs: it is stopped and never ran\n")
 
 
 def test_what_ran_and_failed_is_its_own_affair() -> None:
@@ -137,7 +137,7 @@ def test_what_ran_and_failed_is_its_own_affair() -> None:
     ("reason", "exit_code", "shown"),
     [
         ("exit code 3", 3, "exit:     3"),
-        ("SWL-501: the command lamp does not exist", None, "exit:     none, it failed to start"),
+        ("SWL-501: the command lamp does not exist", None, "exit:     none, the workload failed to start"),
     ],
 )
 def test_inspect_shows_an_exit_code_only_of_what_ran(
@@ -264,7 +264,7 @@ def test_logs_of_what_wrote_nothing_say_how_it_is(capsys: pytest.CaptureFixture[
     assert int(args.run(args, Silent(item), Renderer(color=False))) == 0
     printed = capsys.readouterr()
     assert printed.out == ""
-    assert printed.err.startswith("lamp wrote nothing; its state is failed: replica 0 failed: SWL-502")
+    assert printed.err.startswith("lamp has no logs; its state is failed: replica 0 failed: SWL-502")
 
 
 @pytest.mark.parametrize(
@@ -328,7 +328,7 @@ def test_words_of_other_tools_for_a_restart_are_taken(said: str, meant: str) -> 
 
 @pytest.mark.parametrize("said", ["all", "device=0", '"device=0,1"'])
 def test_dockers_words_for_gpus_are_answered_with_ours(said: str) -> None:
-    with pytest.raises(SwarmletError, match="say how many: --gpus 1"):
+    with pytest.raises(SwarmletError, match="specify only how many: --gpus 1"):
         parse(build(), ("run", "--gpus", said, "lamp"))
     assert build_request(*parse(build(), ("run", "--gpus", "2", "lamp"))).resources.gpus == 2
 

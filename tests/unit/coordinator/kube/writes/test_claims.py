@@ -62,7 +62,7 @@ async def test_no_pod_gets_an_empty_folder_above_or_below_the_data(tmp_path, fir
     async with kube_api(tmp_path) as kube:
         await node_with(kube, "a", Kept("writer", 0, volume, used_ms=5))
         await kube.create(claim(), user("writer", first))
-        assert "each subPath is a volume of its own" in await refusal(kube, user("reader", second))
+        assert "each subPath is stored as a separate volume" in await refusal(kube, user("reader", second))
         assert await deploy(kube, claim(), user("reader", second)) == (400, "SWL-400")
         await kube.ok("DELETE", "Deployment/writer")
         assert f"wrote to the claim is in {volume}:" in await refusal(kube, user("reader", second))

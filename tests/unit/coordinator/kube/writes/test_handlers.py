@@ -587,6 +587,9 @@ async def test_a_chart_that_was_not_rendered_is_refused_and_a_file_may_be_a_temp
     page["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(page)}
     async with kube_api(tmp_path) as kube:
         refusal = await kube.send("POST", "Deployment", workload(image="{{ .Values.image }}"))
-        assert "containers[0].image: this is a template of a Helm chart: render it" in refusal.body["message"]
+        assert (
+            "containers[0].image: this is a Helm chart template, which must be rendered first:"
+            in refusal.body["message"]
+        )
         await kube.create(page)
         assert kube.rows() == {}

@@ -58,7 +58,7 @@ async def test_a_workload_of_other_origin_has_a_service_until_that_is_deleted(tm
 async def test_a_service_of_a_workload_without_names_says_that_it_is_not_found(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
         await kube.admin_api("deployments", {"app": "shop", "workloads": [WEB | {"names": []}]})
-        assert "the name front is not found" in (await kube.create(service())).warnings
+        assert "the name front does not resolve" in (await kube.create(service())).warnings
 
 
 async def test_the_names_that_a_service_gave_beside_an_old_agent_go_with_it(tmp_path) -> None:
@@ -100,8 +100,8 @@ def leading(label: str, target: int | str, name: str = "web") -> dict[str, Any]:
     [
         (leading("web", "http"), ""),
         (leading("other", 8080, "other"), ""),
-        (leading("wbe", 8080), "the pods of Deployment web lack app=wbe"),
-        (leading("web", "htp"), "Deployment web has no port of this name"),
+        (leading("wbe", 8080), "the pods of Deployment web do not have the labels app=wbe"),
+        (leading("web", "htp"), "Deployment web has no port with this name"),
         (leading("web", 8081), "Deployment web declares port 8080, not 8081"),
     ],
 )
@@ -117,7 +117,7 @@ async def test_the_later_of_a_service_and_its_pods_says_once_that_they_do_not_fi
 async def test_a_service_without_pods_says_so_in_its_events_and_in_the_view_of_a_caller(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
         await kube.create(leading("db", 5432, "db"), listening(8080))
-        why = "it selects no pod: none has app=db"
+        why = "the Service selects no pod: no pod has the labels app=db"
         events = (await kube.ok("GET", "Event")).body["items"]
         assert [(one["type"], one["message"]) for one in events if one["involvedObject"]["name"] == "db"] == [
             ("Warning", why)
@@ -139,7 +139,10 @@ async def test_a_service_without_pods_is_a_problem_while_its_namespace_has_other
         assert await empty_services.notes(services) == []
         await kube.create(listening(8080))
         (note,) = await empty_services.notes(services)
-        assert (note.key, note.detail) == ("service:shop/db", "it selects no pod: none has app=db")
+        assert (note.key, note.detail) == (
+            "service:shop/db",
+            "the Service selects no pod: no pod has the labels app=db",
+        )
         await kube.create(workload("db", pod=IN_CONTAINER))
         assert await empty_services.notes(services) == []
 
@@ -150,5 +153,5 @@ async def test_each_change_of_a_pod_that_has_to_end_first_says_so_and_scaling_do
         await kube.create(listening(8080), headless)
         for image in ("two", "three"):
             changed = await kube.ok("PATCH", "Deployment/web", of_container(image=image))
-            assert "an update ends each old pod before its new one starts" in changed.warnings
+            assert "an update stops each old pod before starting the new pod" in changed.warnings
         assert "old pod" not in (await kube.ok("PATCH", "Deployment/web", {"spec": {"replicas": 2}})).warnings

@@ -145,9 +145,9 @@ def test_a_window_means_the_clock_that_is_named(given, zone: str) -> None:
     ("given", "said"),
     [
         ({"update": UpdateRequest(window="at night")}, "update.window (--update-window) has 'at night'"),
-        ({"update": UpdateRequest(zone="Europe/Berlin")}, "update.zone is for a window, and there is none"),
-        ({"update": UpdateRequest(window="02:00-05:00"), "mode": Mode.BATCH}, "this runs to its end"),
-        ({"update": UpdateRequest(window="02:00-05:00"), "mode": None}, "this runs to its end"),
+        ({"update": UpdateRequest(zone="Europe/Berlin")}, "update.zone requires update.window"),
+        ({"update": UpdateRequest(window="02:00-05:00"), "mode": Mode.BATCH}, "this workload is a task"),
+        ({"update": UpdateRequest(window="02:00-05:00"), "mode": None}, "this workload is a task"),
     ],
 )
 def test_a_window_that_cannot_be_is_refused(given, said: str) -> None:
