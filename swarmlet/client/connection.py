@@ -50,8 +50,8 @@ def connect(context: str, say: Say, data_dir: str | None = None) -> Api:
         return connect_with_access(_access_of_variables(), say, source=ACCESS)
     if "swarm_" in context:  # no name has that, and an error about the name would show a secret
         hint = (
-            f"pass an access string as Swarm(access=LINE) or in {ACCESS}; pass an invitation to  stratoswarm "
-            "login"
+            f"pass an access string as Swarm(access=LINE) or in {ACCESS}; pass an invitation to  "
+            "stratoswarm login"
         )
         raise usage_error("the value given as the context is a secret, not the name of a context", hint)
     if context == LOCAL and not portable.IS_LINUX:

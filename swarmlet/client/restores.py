@@ -135,7 +135,7 @@ def _fetched(
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as file:
         try:
             with staging(f"{folder}/backup") as staged:
-                progress = transfers.Progress(f"from {place.folder}", reporter)
+                progress = transfers.Progress(f"downloading from {place.folder}", reporter)
                 transfers.converse(connect, reporter, partial(transfers.receive_into, staged, progress))
                 found = write_backup(staged, file)
         except SwarmletError as failure:

@@ -176,7 +176,10 @@ def send_volumes(
 
     for node in dict.fromkeys(filter(None, (plan.nodes.get(source.tree.name) for source in sources))):
         on_node = [source for source in sources if plan.nodes.get(source.tree.name) == node]
-        connect, progress = partial(api.volumes.receive, node, plan.name), Progress(f"to {node}", reporter)
+        connect, progress = (
+            partial(api.volumes.receive, node, plan.name),
+            Progress(f"uploading to {node}", reporter),
+        )
         converse(connect, reporter, partial(send_sources, on_node, progress, ahead=ahead))
 
 

@@ -123,8 +123,8 @@ def _together(request: SubmitRequest) -> Iterator[FieldFault]:
         )
     if request.isolation is Isolation.STRICT:
         detail = (
-            "isolation: strict cannot be combined with together, because the app's other workloads could not "
-            "reach this one"
+            "isolation: strict cannot be combined with together, because the app's other workloads could "
+            "not reach this one"
         )
         yield FieldFault("isolation", detail, "remove isolation or together")
     if request.together.sidecar_of:
@@ -197,8 +197,8 @@ def _wrong_secret_path(file: str, request: SubmitRequest) -> str:
     is_container, place = request.kind is Kind.CONTAINER, file.removeprefix(".")
     if file.startswith("/") and not is_container:
         return (
-            "but a process can get secrets only in $SWARM_SECRETS, or at a path in its directory that starts "
-            "with ./"
+            "but a process can get secrets only in $SWARM_SECRETS, or at a path in its directory that "
+            "starts with ./"
         )
     if file.startswith(".") and is_container:
         return "but a path in a container must begin with /"

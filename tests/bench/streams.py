@@ -167,7 +167,7 @@ def _port(world: World, ssh: list[str] | None, rounds: int, size: int) -> Iterat
         forward = world.start(
             [*world.of_cluster.stratoswarm, "port-forward", "source", *place], "forward.log"
         )
-        found = eventually(lambda: re.search(r"1:(\d+) leads to", forward.output), "the port")
+        found = eventually(lambda: re.search(r"1:(\d+) to", forward.output), "the port")
         mine, peers = int(found[1]), None
         eventually(lambda: _answers(mine), "the source listening")
         if ssh is not None:

@@ -8,7 +8,7 @@ from typing import Any
 
 Files = dict[str, str]
 _SERVICE = "services:\n  a:\n    image: busybox\n"
-_VALUES, _BYTES, _TEXT = "more than 100000 values", "more than 16 MiB", "more than 1 MiB"
+_VALUES, _BYTES, _TEXT = "more than 100000 values", "more than 16 MiB", "larger than 1 MiB"
 
 
 def listed(item: str, count: int) -> str:
@@ -81,11 +81,11 @@ LARGE: dict[str, tuple[Callable[[], Files], str]] = {
     ),
     "defaults in defaults": (
         lambda: {"compose.yaml": f'{_SERVICE}    command: "{"${A:-" * 20_000}x{"}" * 20_000}"'},
-        "more than 50 variables",
+        "variable defaults are nested more than 50 levels",
     ),
     "a row of extends": (
         lambda: {"compose.yaml": f"{_SERVICE}    extends: s0\n{_ROW}"},
-        "more than 50 services",
+        "extends is nested more than 50 levels",
     ),
     "many services": (
         lambda: {"compose.yaml": "services:\n" + numbered("  s#: {image: a, depends_on: [s+]}", range(2000))},

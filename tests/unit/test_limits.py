@@ -59,7 +59,7 @@ ROWS = {
     "files that a Compose project": assembly.MOST_FILES,
     "`extends` or `include`": budget.MOST_DEPTH,
     "bytes of `.env`": text_decoding.MOST_BYTES,
-    "words, spaces and quoted strings": shell_words.MOST_PIECES,
+    "words, gaps and quoted texts": shell_words.MOST_PIECES,
     "bytes of one text": budget.MOST_TEXT,
     "containers, volumes or mounts": references.MOST_PARTS,
     "variables of one pod": references.MOST_VARIABLES,
@@ -142,7 +142,7 @@ async def test_patches_that_would_grow_large_are_refused_and_change_nothing(
     variables = [{"name": "A", "value": "x" * 50_000}, {"name": "B", "value": "$(A)" * 50_000}]
     changes = {
         "copies more than": [long, *[{"op": "copy", "from": "/x", "path": "/x/-"}] * 12],
-        "more than 1 MiB": of_container(env=variables),
+        "larger than 1 MiB": of_container(env=variables),
         "10000 variables": of_container(envFrom=[{"configMapRef": {"name": "c"}}] * 5000),
         "too many unknown fields": of_container(**{f"k{number}": 1 for number in range(20_000)}),
         "larger than 1048576 bytes": of_container(env=[{"name": "L", "value": "(sealed)"}] * 5000),

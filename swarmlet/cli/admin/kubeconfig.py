@@ -130,7 +130,7 @@ def _path(given: str | None) -> Path:
 
 
 def _unusable(path: Path, reason: str) -> SwarmletError:
-    return usage_error(f"{path} was not changed: {reason}", "choose another file with  --file PATH")
+    return usage_error(f"cannot update {path}: {reason}", "choose another file with  --file PATH")
 
 
 @contextlib.contextmanager

@@ -25,9 +25,9 @@ from swarmlet.system.pip_commands import missing_package
 from swarmlet.tokens.durations import length_of_time
 
 _NO_AGENTS = (
-    "to get a join command that also installs the agent, install the coordinator with  make install,  or put "
-    "the agent programs (swarmlet-PROCESSOR and their .sig files, from a release or from  make programs) in "
-    "STRATOSWARM_AGENTS_DIR"
+    "to get a join command that also installs the agent, install the coordinator with  make install,  or "
+    "put the agent programs (swarmlet-PROCESSOR and their .sig files, from a release or from  make "
+    "programs) in STRATOSWARM_AGENTS_DIR"
 )
 _LOW_DATA = f"{low_data.LABEL}=true"
 _TOKENS = listing.ItemKind(

@@ -67,7 +67,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     with backup_staging(str(path.parent), plan.name) as staged:
         try:
             for source in plan.sources:
-                work = partial(receive_into, staged, Progress(f"from {source}", render))
+                work = partial(receive_into, staged, Progress(f"downloading from {source}", render))
                 converse(partial(api.volumes.export, args.app, ExportRequest(source=source)), render, work)
         except KeyboardInterrupt:
             render.say(f"run the same command again to resume from {staged.path}")

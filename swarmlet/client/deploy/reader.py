@@ -76,7 +76,7 @@ def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Rep
     with _without_collector():
         bundle = load(files, dict(environment), facts, for_loader)
     if len(bundle.compose_files) > len(given.names):
-        reporter.say(f"reading {' and '.join(bundle.compose_files)}")
+        reporter.say(f"using {' and '.join(bundle.compose_files)}")
     for warning in bundle.warnings:
         reporter.warn(warning)
     for digest, content in bundle.uploads.contents.items():

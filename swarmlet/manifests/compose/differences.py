@@ -135,8 +135,8 @@ class Difference(enum.Enum):
         _NOT + "the service's logs are available only through  stratoswarm logs"
     )
     PROXY_LABELS = "labels", "for Traefik or Caddy that define no HTTP route", _NOT + (
-        "a proxy cannot discover the service by these labels. Add  x-domain  for HTTP, or  ports  for "
-        "other protocols"
+        "a proxy cannot discover the service by these labels. Add  x-domain  for HTTP, or  ports  for other "
+        "protocols"
     )
     NO_DOMAIN = "labels environment", "with a route that cannot become a domain", (
         "does not create a domain for {}. To serve that route, add  x-domain"
@@ -178,8 +178,8 @@ class Difference(enum.Enum):
         "each container uses the container engine's default for this namespace"
     )
     GROUPS = "group_add", "", _NOT + (
-        "the container is added only to the groups that own its devices. To use another group, write  "
-        "user: UID:GID"
+        "the container is added only to the groups that own its devices. To use another group, write  user: "
+        "UID:GID"
     )
     DEVICE_RIGHTS = "devices", "if read-only", (
         "is not read-only: devices are always mounted for reading and writing"
@@ -235,8 +235,7 @@ class Difference(enum.Enum):
         _NOT + "only the last address of a name is used"
     )
     ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips mac_address", "", _NOT + (
-        "fixed addresses are not supported. Services find each other by name, and their addresses can "
-        "change"
+        "fixed addresses are not supported. Services find each other by name, and their addresses can change"
     )
     ONE_NETWORK = "networks", "if there are several", (
         "is merged with the app's other networks: all services can reach each other"

@@ -38,8 +38,8 @@ _EXAMPLES: Final = (
 _NAMED: Final = 6
 _NOT_BUILT: Final = (
     "cannot build the image, because no container engine is available on this machine: start Docker or "
-    "Podman's  podman.socket;  or build the image elsewhere, upload it with  stratoswarm image push  and set "
-    "its name as  image"
+    "Podman's  podman.socket;  or build the image elsewhere, upload it with  stratoswarm image push  and "
+    "set its name as  image"
 )
 
 

@@ -417,7 +417,9 @@ class Service(Placement):
             condition = text_of(parts_of(entry).get("condition"))
             if condition not in _CONDITIONS:
                 self._refuse(
-                    entry, f"unknown condition {condition[:40]!r}: use one of {', '.join(_CONDITIONS)}"
+                    entry,
+                    f"unknown condition {condition[:40]!r}: use one of "
+                    f"{', '.join(filter(None, _CONDITIONS))}",
                 )
             self.after[name] = entry._replace(content=_CONDITIONS.get(condition, "started"), quoted=True)
             if text_of(parts_of(entry).get("required")) == "false":

@@ -319,8 +319,8 @@ def count_workloads(workloads: Iterable[Value], budget: Budget, lists: Iterable[
             budget.spend(values=VALUES_OF_ENTRY * min(entries, MOST_ENTRIES))
             if entries > MOST_ENTRIES:
                 text = (
-                    f"the workload has more than {MOST_ENTRIES} file entries: list folders instead of single "
-                    "files, or split the workload"
+                    f"the workload has more than {MOST_ENTRIES} file entries: list folders instead of "
+                    "single files, or split the workload"
                 )
                 raise TooLargeError(text, value.line, value.path)
 

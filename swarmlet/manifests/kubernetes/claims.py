@@ -74,8 +74,8 @@ class Claims:
         for path, user in self.users[claim].items():
             if user != pod and path != sub_path and (not sub_path or is_in(path, sub_path)):
                 return (
-                    f"each subPath is {APART}, and {user} mounts the folder {path[:80]} of this claim: mount "
-                    "the same folder in both pods"
+                    f"each subPath is {APART}, and {user} mounts the folder {path[:80]} of this claim: "
+                    "mount the same folder in both pods"
                 )
         if earlier := self._earlier(claim, sub_path):
             return (

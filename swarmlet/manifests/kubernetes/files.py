@@ -99,8 +99,8 @@ class Objects:
         self.manifests[key], self._values[key] = manifest, value
         if self._namespace not in {None, key.namespace} and key.kind != "Namespace":
             text = (
-                f"the namespace is {key.namespace[:63]}, but --namespace is {self._namespace}: remove one of "
-                "them"
+                f"the namespace is {key.namespace[:63]}, but --namespace is {self._namespace}: remove one "
+                "of them"
             )
             self.faults.append(self.fault(key, Remark("metadata.namespace", text)))
 

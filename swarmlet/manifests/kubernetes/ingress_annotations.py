@@ -69,8 +69,7 @@ _REFUSED: Final = (
         r"rewrite|regex|strip-path",
         (
             "the cluster's proxy does not rewrite paths or match patterns: remove this annotation, and give "
-            "the "
-            "app its own host name or configure its base path"
+            "the app its own host name or configure its base path"
         ),
     ),
 )

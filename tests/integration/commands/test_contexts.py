@@ -90,7 +90,9 @@ def test_what_works_here_works_from_another_machine(cluster: World, tmp_path: Pa
     ana.ok("cp", "echo:more", str(tmp_path / "copied"))
     assert (tmp_path / "copied").read_bytes() == (source / "more").read_bytes()
     forward = ana.start("port-forward", "echo")
-    port = int(eventually(lambda: re.search(r"127\.0\.0\.1:(\d+) leads to", forward.output), "the port")[1])
+    port = int(
+        eventually(lambda: re.search(r"forwarding 127\.0\.0\.1:(\d+) to", forward.output), "the port")[1]
+    )
     with socket.create_connection(("127.0.0.1", port), timeout=20) as one:
         one.sendall(text)
         one.shutdown(socket.SHUT_WR)  # it answers after the last byte

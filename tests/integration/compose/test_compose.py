@@ -118,7 +118,7 @@ def test_services_of_an_application_find_each_other_and_no_others(world: World, 
         world.wait_state(name, "ready")
     client = docker.APIClient(version="auto")
     nodes = [f"stratoswarm.node={row['node_uid']}" for row in world.ask("/v1/nodes")["items"]]
-    networks = lambda: [found for node in nodes for found in client.networks(filters={"label": node})]  # noqa: E731
+    networks = lambda: [found for node in nodes for found in client.networks(filters={("label"): node})]  # noqa: E731
     with shell_image() as image:
 
         def deploy(app: str, text: str) -> None:
@@ -142,7 +142,7 @@ def test_services_of_an_application_find_each_other_and_no_others(world: World, 
             "museum/cash-desk",
         }
         unknown = world.stratoswarm("stop", "--app", "shops")
-        assert (unknown.returncode, "there are museum, shop" in unknown.stderr) == (2, True)
+        assert (unknown.returncode, "the running apps are museum, shop" in unknown.stderr) == (2, True)
         world.stratoswarm_ok("stop", "--app", "shop", "--app", "Museum")
         eventually(lambda: not networks(), "no network left")
     client.close()

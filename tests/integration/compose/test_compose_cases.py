@@ -149,14 +149,14 @@ def test_a_compose_file_gives_what_docker_compose_gives(world: World, tmp_path: 
     for case, app in apps.items():
         done = world.stratoswarm("deploy", str(tmp_path / app / f"{case}.yaml"), "--detach")
         assert done.returncode == 0, done.stderr
-        assert f"builds {app}-ready" not in done.stderr, "its image is there"
+        assert f"building {app}-ready" not in done.stderr, "its image is there"
 
     def lines(case: str, service: str) -> list[str]:
         return world.stratoswarm("logs", f"{apps[case]}/{service}").stdout.splitlines()
 
     for (case, service), text in PRINTED.items():
         try:
-            eventually(lambda: lines(case, service) == text.split("|"), deadline_s=MANY_CONTAINERS_S)  # noqa: B023
+            eventually(lambda: lines(case, service) == text.split(("|")), deadline_s=MANY_CONTAINERS_S)  # noqa: B023
         except AssertionError:
             why = world.stratoswarm("ps", "-a", "--app", apps[case]).stdout
             pytest.fail(f"{service} of {case} printed {lines(case, service)}, not {text}:\n{why}")

@@ -61,7 +61,7 @@ secrets:
         refused = home.stratoswarm("deploy", str(folder))
         assert refused.returncode == 2
         deploy = ["deploy", str(folder), "--without", "privileged"]
-        assert f"{folder} --without privileged  leaves out" in refused.stderr
+        assert f"{folder} --without privileged  deploys without" in refused.stderr
 
         tried = home.stratoswarm(*deploy, "--dry-run", "-o", "json")
         assert (tried.returncode, home.own_node in tried.stdout) == (0, True), tried.stderr
@@ -148,7 +148,9 @@ services:
         assert home.view("image", "ls")["items"] == []
         done = home.stratoswarm("deploy", str(folder))
         assert done.returncode == 0, done.stderr
-        assert re.findall(r"^builds \S+-(\w) ", done.stderr, re.MULTILINE) == ["b"], "the image of a is there"
+        assert re.findall(r"^building \S+-(\w) ", done.stderr, re.MULTILINE) == ["b"], (
+            "the image of a is there"
+        )
         prints(home, "b", "WORD=first\n")
 
         (folder / "new").write_text("what no instruction copies changes nothing")
@@ -193,7 +195,7 @@ services:
     done = world.stratoswarm("deploy", str(folder), "--detach")
     assert done.returncode == 0, done.stderr
     image, twin = world.view("image", "ls")["items"]
-    assert (twin["digest"], done.stderr.count("builds "), done.stderr.count("reading ")) == (
+    assert (twin["digest"], done.stderr.count("building "), done.stderr.count("reading ")) == (
         image["digest"],
         1,
         2,

@@ -89,7 +89,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     folder, switch = tmp_path / "srv/tv/config", ["deploy", *printed(first.stderr, "--use-shared")]
 
     kept = home.stratoswarm("deploy", tv)
-    assert ("unchanged" in kept.stdout, "keeps its volume" in kept.stderr) == (True, True), kept.stderr
+    assert ("unchanged" in kept.stdout, "still uses its volume" in kept.stderr) == (True, True), kept.stderr
     (folder / "log").write_text("mine")
     refused = home.stratoswarm(*switch, tv)
     assert (refused.returncode, f"{folder} has log" in refused.stderr) == (2, True), refused.stderr
@@ -100,9 +100,9 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     (folder / "log").unlink()
     if users == 2:
         home.stratoswarm_ok("stop", "--app", "tv")
-        assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr
+        assert "still uses its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr
         home.stratoswarm_ok("rm", "tv")
-        assert "keeps its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, "and after  rm"
+        assert "still uses its volume" in home.stratoswarm("deploy", tv, "--dry-run").stderr, "and after  rm"
     switched = home.stratoswarm(*switch, tv)
     assert (switched.returncode, "is not copied" in switched.stderr) == (0, False), switched.stderr
     assert folder.stat().st_uid == 1000
@@ -173,7 +173,7 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
     assert "would hide the data in the volume" in home.stratoswarm("deploy", app("old", renamed)).stderr
     home.stratoswarm_ok("deploy", app("new", renamed), "--use-shared")
     appended("new", "b")
-    assert "keeps its volume" not in home.stratoswarm("deploy", app("new", renamed), "--prune").stderr
+    assert "still uses its volume" not in home.stratoswarm("deploy", app("new", renamed), "--prune").stderr
     home.stratoswarm_ok("rm", "r")
     home.stratoswarm_ok("deploy", app("newest", renamed))
     assert appended("newest", "c") == "a b c\n"

@@ -44,7 +44,10 @@ def test_the_data_is_copied_only_where_the_app_will_find_it(tmp_path: Path) -> N
         assert inside(home, "tv", "echo more >> /config/note") == ""
         assert (folder / "note").read_text() == "kept\nmore\n"
         assert f"left, right share {folder}" in home.deploy(app())
-        assert f"{folder} is not copied" in home.stratoswarm("nodes", "drain", "right", timeout_s=120).stderr
+        assert (
+            f"host folders are not moved ({folder})"
+            in home.stratoswarm("nodes", "drain", "right", timeout_s=120).stderr
+        )
         home.stratoswarm_ok("stop", "--app", "tv")
 
 
@@ -58,7 +61,7 @@ def test_the_dashboard_copies_for_an_administrator_and_not_for_an_operator(
         page = tab.open("run/file")
         page.get_by_role("textbox", name="A Compose file").fill(file.read_text())
         page.get_by_role("button", name="Check").click()
-        expect(page.get_by_text("keeps its volume")).to_be_visible(timeout=30_000)
+        expect(page.get_by_text("still uses its volume")).to_be_visible(timeout=30_000)
         return page
 
     world.start_coordinator("--api", f"127.0.0.1:{free_port()}")

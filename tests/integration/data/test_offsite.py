@@ -80,7 +80,10 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         home.stratoswarm_ok("volume", "backup", "git", "--folder", "backups", "--keep", "1")
         estate.until_copied(copied["copied_ms"])
         assert not first.exists()
-        assert f"{first.name} is in backups on nas" in estate.offsite("get", "git", "--before", before).stdout
+        assert (
+            f"downloaded {first.name} to the host folder backups on nas"
+            in estate.offsite("get", "git", "--before", before).stdout
+        )
         assert first.read_bytes() == content
         assert "no such backup" in estate.offsite("get", "git", "--before", "2020-01-01").stderr
         assert home.ask("/v1/problems")["items"] == []
@@ -106,7 +109,7 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         assert "is offline" in estate.offsite("get", "git").stderr
         assert "off-site copy" in home.stratoswarm("nodes", "recover", "nas").stdout
         moved_ms = int(time.time() * 1000)
-        assert "fetched git-" in estate.turn_on("--also", "photos").stderr
+        assert "downloaded git-" in estate.turn_on("--also", "photos").stderr
         eventually(lambda: (home.ask("/v1/offsite")["copied_ms"] or 0) > moved_ms, "a copy from box", 180)
         home.stratoswarm_ok("nodes", "recover", "nas", "--yes", timeout_s=120)
         says(home, "db", f"nas box {PASSWORD} {SECRET}.")

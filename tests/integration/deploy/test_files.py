@@ -111,7 +111,7 @@ def test_a_single_program_needs_no_command(world: World, tmp_path: Path) -> None
     world.wait_state("pi-1", "ready")
     (tmp_path / "tool.sh").write_text("#!/bin/sh\necho it works\n")
     done = world.stratoswarm("run", "--source", str(tmp_path / "tool.sh"))
-    assert (done.returncode, "is no program" in done.stderr) == (2, True)
+    assert (done.returncode, "is not an executable program" in done.stderr) == (2, True)
     (tmp_path / "tool.sh").chmod(0o755)
     world.stratoswarm_ok("run", "--name", "tool", "--wait", "--source", str(tmp_path / "tool.sh"))
     assert world.stratoswarm_ok("logs", "tool") == "it works\n"

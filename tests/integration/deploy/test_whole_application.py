@@ -48,6 +48,6 @@ def test_a_batch_runs_again_and_commands_take_a_whole_application(home: Home) ->
     assert re.fullmatch("watch: .*, version 2\n", home.stratoswarm_ok("restart", "-d", "--app", "night"))
     for command in ("ps", "logs", "restart"):
         refused = home.stratoswarm(command, "--app", "day")
-        assert (refused.returncode, "there are night" in refused.stderr) == (2, True)
+        assert (refused.returncode, "the running apps are night" in refused.stderr) == (2, True)
     home.stratoswarm_ok("stop", "--app", "night")
     assert lines[0] in home.stratoswarm_ok("logs", "-f", "--app", "night").splitlines()

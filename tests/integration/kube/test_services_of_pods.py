@@ -176,7 +176,9 @@ def test_the_pods_of_a_stateful_set_keep_their_names(cluster: Home, namespace: s
         cluster, "StatefulSet", "twin", replicas=2, **({"affinity": affinity} if len(nodes) > 1 else {})
     )
     second = service("second", selector={"app": "twin", "statefulset.kubernetes.io/pod-name": "twin-1"})
-    assert "is not found" not in apply(cluster, namespace, service("twin", clusterIP="None"), twin, second)
+    said = apply(cluster, namespace, service("twin", clusterIP="None"), twin, second)
+    assert "is not found" not in said
+    assert "does not resolve" not in said
     cluster.kubectl("set", "env", "-n", namespace, "statefulset/twin", "VERSION=2")
     cluster.kubectl("rollout", "status", "-n", namespace, "statefulset/twin")
     for number in (0, 1):

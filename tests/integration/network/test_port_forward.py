@@ -60,7 +60,7 @@ def forwarded(world: World, *words: str) -> Iterator[int]:
     """Run ``port-forward`` and yield the port that it listens on."""
     command = [*world.of_cluster.stratoswarm, "port-forward", "--data-dir", str(world.cluster_dir), *words]
     forward = world.start(command, f"forward-{len(world.running)}.log")
-    found = eventually(lambda: re.search(r"127\.0\.0\.1:(\d+) leads to", forward.output), "the port")
+    found = eventually(lambda: re.search(r"forwarding 127\.0\.0\.1:(\d+) to", forward.output), "the port")
     try:
         yield int(found[1])
     finally:

@@ -75,7 +75,7 @@ def test_the_command_line_copies_files_and_folders_of_a_failed_task_and_names_wh
     outputs = ("--outputs", "out/", "--outputs", "last", "--outputs", "never")
     assert world.stratoswarm("run", "--wait", "--name", "half", *outputs, "--", *sh(script)).returncode == 3
     done = world.stratoswarm("cp", "half:out", "half:last", str(tmp_path))
-    assert (done.returncode, "its task did not succeed" in done.stderr) == (0, True)
+    assert (done.returncode, "the task did not succeed" in done.stderr) == (0, True)
     assert [(tmp_path / name).read_text() for name in ("out/deep/a", "out/b", "last")] == ["1\n"] * 3
     assert ((tmp_path / "out/b").is_symlink(), (tmp_path / "last").is_symlink()) == (True, False)
     done = world.stratoswarm("cp", "half:", str(tmp_path / "all"))

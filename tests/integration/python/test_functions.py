@@ -119,7 +119,7 @@ def test_each_kind_of_failure_takes_the_place_of_its_result_on_request(swarm: Sw
 
 def test_an_input_that_kills_its_worker_among_short_ones_fails_alone(swarm: Swarm) -> None:
     results = list(swarm.map(lambda n: os._exit(3) if n == 700 else n, range(1000), return_exceptions=True))
-    assert "exit code 3" in results.pop(700).what
+    assert "exited with code 3" in results.pop(700).what
     assert results == [n for n in range(1000) if n != 700]
 
 

@@ -309,10 +309,10 @@ def test_each_map_gets_the_files_as_they_are_here_and_paths_that_lead_nowhere_ar
     os.utime(tmp_path / "data/n", (7, 7))
     done = run(tmp_path, "nodes")
     assert done.stdout == "[('1', 7.0)]\n", done.stderr
-    named = re.findall(rf"(\w+) has {tmp_path}/(\S+), which the nodes lack: (\w+)", done.stderr)
+    named = re.findall(rf"(\w+) has {tmp_path}/(\S+), which does not exist on the nodes: (\w+)", done.stderr)
     assert {*named} == {
         ("SETTINGS", "data", "use"),
-        ("read", "main.py", "name"),
+        ("read", "main.py", "list"),
         ("input", "data/*.csv", "use"),
     }
 

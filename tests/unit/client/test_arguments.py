@@ -42,7 +42,7 @@ def swarm(tmp_path, monkeypatch) -> Swarm:
     ],
 )
 def test_arguments_of_which_no_request_can_be_made_are_a_usage_error(swarm: Swarm, call) -> None:
-    with pytest.raises(UsageError, match="cannot take"):
+    with pytest.raises(UsageError, match="does not accept"):
         call(swarm)
 
 

@@ -59,7 +59,7 @@ def test_a_link_to_what_is_not_brought_is_refused(tmp_path: Path, leads_to: str)
 @pytest.mark.parametrize("one", ["pipe", "/dev/zero"])
 def test_what_has_no_end_is_refused_before_it_is_read(tmp_path: Path, one: str) -> None:
     os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(SwarmletError, match=f"{one} is a , not a file or a folder"):
+    with pytest.raises(SwarmletError, match=f"{one} is a (pipe|device|socket), not a file or a folder"):
         look(tmp_path / one, "words")
 
 
@@ -73,5 +73,5 @@ def test_a_file_that_became_shorter_meanwhile_is_told(tmp_path: Path) -> None:
     (tmp_path / "log").write_bytes(b"12345")
     found = folder_archive.entries(tmp_path)
     (tmp_path / "log").write_bytes(b"1")
-    with pytest.raises(SwarmletError, match="became shorter"):
+    with pytest.raises(SwarmletError, match="was truncated"):
         list(folder_archive.archive(tmp_path, found))

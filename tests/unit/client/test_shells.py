@@ -23,7 +23,7 @@ from swarmlet.client.shells import unreplaced
 )
 def test_a_variable_that_only_a_shell_would_replace_is_named(command: list[str], literal: str) -> None:
     told = unreplaced(command, {"LEVEL": "info"})
-    assert (f"so {literal} stays" in told) if literal else told == ""
+    assert (f"so {literal} is not expanded" in told) if literal else told == ""
 
 
 def test_what_is_offered_gives_the_program_its_value() -> None:

@@ -54,7 +54,7 @@ def test_a_domain_is_read_as_people_write_it(text: str, domain: Domain) -> None:
         *((text, "is not a domain") for text in ("", "/a", "a..b", "a_b.c", "a.*.c", "a\u200b.de", "ü" * 64)),
         *((f"{SHOP}:{port}", "must have a port from 1") for port in ("", "0", "65536", "http", "80:80", "²")),
         *((f"{SHOP}/{path}", "not a plain path") for path in ("a/*", "?a=1", "a b", "{a}", "a" * 512)),
-        *((text, "is an address") for text in ("10.0.0.1", "10.0.0.1:80", "[::1]:80")),
+        *((text, "is an IP address") for text in ("10.0.0.1", "10.0.0.1:80", "[::1]:80")),
     ],
 )
 def test_what_is_no_domain_is_refused_with_the_reason(text: str, said: str) -> None:
@@ -115,12 +115,12 @@ def test_a_file_has_a_text_a_map_or_a_list(fields: str, domains: list[Domain]) -
         ("domain: [a.local, a_b]", "domain[1]: 'a_b' is not a domain"),
         ("domain: {name: a.local, implied: true}", "domain.implied: unknown field"),
         ("domain: {name: 'a.local:80', port: 81}", "the domain name already includes a port"),
-        ("domain: {name: a.local, port: 0}", "domain.port: it may be a whole number from 1"),
+        ("domain: {name: a.local, port: 0}", "domain.port: the value must be a whole number from 1"),
         (
             "domain: {name: a.local, path: [a]}",
-            "domain.path: expected a single value, not a list or a mapping",
+            "domain.path: expected a single value, but found a list",
         ),
-        ("domain: {name: a.local, from: ''}", "domain.from: from of a.local has ''"),
+        ("domain: {name: a.local, from: ''}", "domain.from: the from list of a.local has ''"),
         ("domain: {name: a.local, from: null}", "domain.from: the value must be a list"),
         ("domain: [a.local, A.local/]", "domain[1]: domains lists a.local twice"),
         (
@@ -163,7 +163,7 @@ def refusal(domain: dict[str, Any], **fields: Any) -> str:
         ({}, {"mode": "batch"}, "only a service can have a domain"),
         ({}, {"mode": None}, "only a service can have a domain"),
         ({}, {"network": "none"}, "cannot be combined with network: none"),
-        ({}, {"isolation": "strict"}, "isolation is strict"),
+        ({}, {"isolation": "strict"}, "cannot be combined with isolation: strict"),
         ({}, {"together": {"sidecar_of": "main"}}, "put the domain on main"),
         ({}, {"together": {"network_of": "vpn"}}, "put the domain on vpn"),
         ({"port": 81}, {"command": ["x"], "port": 80}, "the process listens on 80"),

@@ -89,8 +89,8 @@ workloads:
         "3 workloads.web.helth: unknown field; did you mean health?",
         "5 workloads.web.replicas: '010' is not a whole number such as 3",
         "6 workloads.web.health.every: '5' is not a duration: write 5s, 5m or 1h",
-        "6 workloads.web.health.http: it may be a path that begins with /, at most 1024 characters",
-        "6 workloads.web.health.port: it may be a whole number from 1 to 65535",
+        "6 workloads.web.health.http: the value must be a path that begins with /, at most 1024 characters",
+        "6 workloads.web.health.port: the value must be a whole number from 1 to 65535",
         '7 workloads.web.env.A: the value is missing; for an empty string, write ""',
         "7 workloads.web.env.B: expected a single value, but found a list",
         "8 workloads.web.resources.memory: '128' is not a size: write 128m or 1g",
@@ -101,8 +101,8 @@ workloads:
         ),
         "10 workloads.Load_1.constraints: the constraint 'zone' is not KEY==VALUE or KEY!=VALUE",
         (
-            "10 workloads.Load_1.replicas: replicas is 3, but a daemon always has one replica on every matching "
-            "node"
+            "10 workloads.Load_1.replicas: replicas is 3, but a daemon always has one replica on every "
+            "matching node"
         ),
         "11 workloads.none: the workload must have an image, a command or a source",
     ]
@@ -131,11 +131,11 @@ def test_what_is_planned_is_refused_by_name_with_the_reason(name: str) -> None:
         ("workloads: {a: {command: x, count: 3}}\n", "use replicas instead"),
         ('workloads: {a: {command: "it\'s"}}\n', "quotation mark"),
         ("workloads: {a: {command: x, stop_grace: 1s, stop_grace_s: 1}}\n", "mean the same"),
-        ("workloads: {a: {command: x, restart: mabye}}\n", "it may be never, on-failure, always"),
-        ("workloads: {a: {command: x, logs: {}}}\n", "logs: keep is missing: it must be 1m to 365d"),
+        ("workloads: {a: {command: x, restart: mabye}}\n", "the valid values are never, on-failure, always"),
+        ("workloads: {a: {command: x, logs: {}}}\n", "logs: keep is missing: the value must be 1m to 365d"),
         (
             "workloads: {a: {command: x, secrets: [Key]}}\n",
-            "secrets[0]: it may be a name of lowercase letters",
+            "secrets[0]: the value must be a name of lowercase letters",
         ),
         ("workloads: {a: {image: x, resources: {memory: 3m}}}\n", "a container needs at least 7 megabytes"),
     ],

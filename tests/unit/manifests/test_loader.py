@@ -86,7 +86,7 @@ def test_a_text_gets_no_variable_of_this_machine() -> None:
     bundle = loaded(WEB % "environment: ['A=${HOME}', 'B=${KEY}', PATH]")
     (web,) = bundle.requests[0].workloads
     assert (web.env, web.user, bundle.faults) == ({"A": "", "B": ""}, None, [])
-    assert "would set HOME, KEY" in bundle.warnings[0].replace(" and ", ", ")
+    assert "are not set: HOME, KEY" in bundle.warnings[0].replace(" and ", ", ")
 
 
 @pytest.mark.parametrize("path", ["/etc/hostname", "~/.env", ".env"])
@@ -130,8 +130,8 @@ def test_a_look_alike_is_named_in_a_refusal_and_in_no_warning() -> None:
     bundle = loaded(WEB % "domainname: a\u2013b, restart: on\u2013failure")
     assert bundle.warnings == [
         (
-            "compose.yaml:1 services.web.domainname is ignored: to set a domain, write the fully qualified name "
-            "in  hostname"
+            "compose.yaml:1 services.web.domainname is ignored: to set a domain, write the fully qualified "
+            "name in  hostname"
         )
     ]
     assert bundle.faults[0].refusal().endswith("the text contains U+2013 (en dash): retype it")
@@ -199,7 +199,9 @@ def test_a_pasted_command_reads_its_env_file_as_docker_does_and_knows_that_it_ha
     found = translate(PastedFile(text=text, variables=variables), EmptyCluster())
     assert found.request.workloads[0].env == {"A": '"q r"', "B": "x # c", "C": "pa$word"}
     assert not any("$word" in one for one in found.warnings)
-    assert any("the folder ~/c instead, replace ~ with the absolute path" in one for one in found.warnings)
+    assert any(
+        "the host folder ~/c instead, replace ~ with the absolute path" in one for one in found.warnings
+    )
     assert any(
         "--env-file is ignored" in one for one in translate(PastedFile(text=text), EmptyCluster()).warnings
     )

@@ -33,7 +33,7 @@ def test_a_volume_of_another_workload_has_to_be_there_in_the_same_application() 
     assert not faults(writer + reader)
     (alone,) = faults(writer + reader, "x-a: b")
     assert "workloads.reader.volumes[0]" in alone
-    assert "write  app: NAME  at the top" in alone
+    assert "add  app: NAME  at the top" in alone
     (nobody,) = faults(reader)
     assert "this file has no workload named writer" in nobody
     (other,) = faults(reader + "  writer: {image: w, volumes: ['page:/book']}\n")

@@ -52,9 +52,12 @@ def test_secrets_are_named_once_and_are_files_only_where_that_is_asked_also_afte
             "image: a, before: [{command: b, mounts: {/in: /data}}]",
             "mounts '/data', but the workload has no",
         ),
-        ("image: a, scratch: [/s], before: [{command: b, mounts: {/: /s}}]", "step 1 mounts at '/'"),
+        (
+            "image: a, scratch: [/s], before: [{command: b, mounts: {/: /s}}]",
+            "step 1 mounts at the invalid path '/'",
+        ),
         ("image: a, isolation: strict, before: [{command: b, user: root}]", "step 1 runs as root"),
-        ("image: a, before: [{command: b, env: {A=B: c}}]", "cannot name an environment variable"),
+        ("image: a, before: [{command: b, env: {A=B: c}}]", "is not a valid environment variable name"),
         ("image: a, env: {A: b}, secret_env: {A: key}", "secret_env sets A, which is also set in env"),
         ("image: a, secret_files: {/etc/../key: key}", "which contains an empty component, . or .."),
         ("image: a, secret_files: {./key: key}", "a path in a container must begin with /"),
@@ -65,7 +68,7 @@ def test_secrets_are_named_once_and_are_files_only_where_that_is_asked_also_afte
             "command: a, health: {tcp: true, service: cart}",
             "health.service applies only to a grpc health check",
         ),
-        ("image: a, health: {grpc: true}", "health has no port"),
+        ("image: a, health: {grpc: true}", "health needs a port"),
     ],
 )
 def test_a_fault_is_told_where_it_stands(fields: str, fault: str) -> None:

@@ -116,7 +116,7 @@ IMAGE = {"kind": "container", "image": "train"}
         ({"outputs": ["../journal"]}, "not a file or folder inside"),
         ({"outputs": ["."]}, "not a file or folder inside"),
         ({"outputs": ["/etc/shadow"]}, "not relative"),
-        ({"outputs": ["*.pt"]}, "patterns"),
+        ({"outputs": ["*.pt"]}, "wildcards"),
         ({"outputs": ["out", "./out/a"]}, "overlaps 'out'"),
         ({"outputs": ["data/a"], "name": "a", "volumes": [{"name": "data", "path": "/data"}]}, "a volume"),
         ({"outputs": ["a"], "mode": "service"}, "applies only to tasks"),
@@ -125,7 +125,10 @@ IMAGE = {"kind": "container", "image": "train"}
         ({**IMAGE, "outputs": ["/run/secrets"]}, "in memory"),
         ({**IMAGE, "outputs": ["/work/a"], "scratch": ["/work"]}, "in memory"),
         ({**IMAGE, "outputs": ["a"], "isolation": "strict"}, "only to in-memory folders"),
-        ({**IMAGE, "outputs": ["/films/a"], "folders": [{"name": "films", "path": "/films"}]}, "of the node"),
+        (
+            {**IMAGE, "outputs": ["/films/a"], "folders": [{"name": "films", "path": "/films"}]},
+            "a host folder",
+        ),
     ],
 )
 def test_outputs_that_no_node_could_keep_are_refused_before_the_task_runs(

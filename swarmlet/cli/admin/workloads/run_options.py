@@ -272,8 +272,7 @@ def _add_purpose(parser: Parser) -> None:
         "--mode",
         choices=[str(one) for one in Mode],
         help="how to run the workload: as a service, a batch of tasks, a daemon (on every node, like "
-        "--global), a singleton (never two copies at once), or on a schedule (default: depends on "
-        "--restart)",
+        "--global), a singleton (never two copies at once), or on a schedule (default: depends on --restart)",
     )
     mode.add_argument(
         "--global",

@@ -10,8 +10,8 @@ from swarmlet.model.paths import is_in
 
 ENGINE: Final = (
     "the container engine's socket would give the service full control of the node. Instead, publish "
-    "services with  ports  and  x-domain,  view them with  stratoswarm ui  and update them with  stratoswarm "
-    "deploy --pull --every night"
+    "services with  ports  and  x-domain,  view them with  stratoswarm ui  and update them with  "
+    "stratoswarm deploy --pull --every night"
 )
 ZONE: Final = "does not give the container the node's time zone: set  TZ: Europe/Berlin  in  environment"
 _MEASURED: Final = (

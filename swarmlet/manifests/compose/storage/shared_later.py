@@ -14,8 +14,8 @@ from swarmlet.model.volume_paths import is_shortened, name_of
 from swarmlet.model.volumes import FolderCopy
 
 _KEEPS_VOLUME: Final = (
-    "still uses its volume and the data in it, although a node now shares {paths}. To copy the data into the "
-    "host folder and switch to that folder, deploy with  --use-shared"
+    "still uses its volume and the data in it, although a node now shares {paths}. To copy the data into "
+    "the host folder and switch to that folder, deploy with  --use-shared"
 )
 _WOULD_HIDE: Final = (
     "the host folder {path} would hide the data in the volume {volume}, which {service} has used. To copy "
@@ -25,8 +25,8 @@ _WOULD_HIDE: Final = (
 _HIDES_NESTED: Final = (
     "the host folder {path} does not contain the data of the volume {volume}, which is now mounted at {at}. "
     "To move that data before you make this change, mount the exact folder where the data belongs at {at}, "
-    "share that folder too, and deploy with  --use-shared  once. To continue without that data, deploy with  "
-    "--use-shared --no-copy {path}"
+    "share that folder too, and deploy with  --use-shared  once. To continue without that data, deploy "
+    "with  --use-shared --no-copy {path}"
 )
 _HIDES_FILE: Final = (
     "the host folder {path} does not contain what the app has written to {at}, which is in the volume "

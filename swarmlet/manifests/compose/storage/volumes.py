@@ -49,16 +49,14 @@ _ARE_UNLENT: Final = (
     "starts as an empty volume that other apps cannot see. To use the host folder {paths} instead, {share}",
     (
         "and other mounts start as empty volumes that other apps cannot see. To use the host folders "
-        "instead, "
-        "{share}"
+        "instead, {share}"
     ),
 )
 _ARE_UNSEEN: Final = (
     "is a volume, so the app does not see the files in {paths}. To use that host folder instead, {share}",
     (
         "and other mounts are volumes, so the app does not see the files in {paths}. To use these host "
-        "folders, "
-        "{share}"
+        "folders, {share}"
     ),
 )
 _SHARE: Final = "run  {command}  on the app's node, and then deploy with  --use-shared"
@@ -312,8 +310,8 @@ class _Placing:
             self._without_system(mount)
         elif self._is_missed(mount):
             notice = (
-                f"{mount.source} does not exist on this machine, and  create_host_path  is false: create the "
-                "path first"
+                f"{mount.source} does not exist on this machine, and  create_host_path  is false: create "
+                "the path first"
             )
             self._refuse(mount, notice)
         elif self._paths.kind(mount.source) is PathKind.FILE:

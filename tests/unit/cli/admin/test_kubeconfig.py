@@ -64,7 +64,7 @@ async def test_a_file_of_another_kind_stays_and_no_token_is_made(tmp_path, capsy
     async with command(tmp_path) as (far, run):
         assert await run("--file", str(path)) == 2
         assert not list(far.parts.cluster.people.everybody())
-    assert "stays as it is" in capsys.readouterr().err
+    assert "cannot update" in capsys.readouterr().err
     assert (path.read_text(), list(tmp_path.glob("config.*"))) == (text, [])
 
 

@@ -61,7 +61,7 @@ def test_without_a_name_the_file_is_found_that_compose_would_take(
     assert asked()["web"].image == asked(str(folder))["web"].image == "a"
     write(folder, compose__yaml=WEB % "b", compose__override__yml="services: {web: {user: me}}")
     assert (asked()["web"].image, asked()["web"].user) == ("b", "me")
-    assert "reads compose.yaml and compose.override.yml" in capsys.readouterr().err
+    assert "using compose.yaml and compose.override.yml" in capsys.readouterr().err
     (folder / "inner").mkdir()
     monkeypatch.chdir(folder / "inner")
     assert asked()["web"].image == "b"
@@ -139,7 +139,7 @@ secrets: {a: {file: none}, b: {environment: NONE}, c: {file: empty}, d: {file: l
         long="canary" * 10_000,
     )
     text = refused()
-    for part in ("none cannot be read", "variable NONE is not set", "empty is empty", "long has too much"):
+    for part in ("none cannot be read", "variable NONE is not set", "empty is empty", "long is too large"):
         assert part in text
     assert "canary" not in text
 

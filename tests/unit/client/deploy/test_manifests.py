@@ -153,8 +153,11 @@ def test_all_faults_have_their_lines_and_the_command_that_leaves_them_out() -> N
         "b.yaml": "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: web}",
     }
     answer = refused(files, *files, "-n", "shop")
-    assert "a.yaml:17 Pod/web spec.containers[0].securityContext.privileged: no container" in answer
-    assert "b.yaml:1 Ingress/web spec: it is missing" in answer
+    assert (
+        "a.yaml:17 Pod/web spec.containers[0].securityContext.privileged: privileged containers are not "
+        "supported" in answer
+    )
+    assert "b.yaml:1 Ingress/web spec: this field is required" in answer
     assert (
         "\nstratoswarm deploy a.yaml b.yaml --namespace=shop --without Ingress,privileged  leaves" in answer
     )

@@ -55,7 +55,7 @@ def test_a_file_from_outside_is_named(home: Path, capsys, text: str, named: str)
 def test_a_folder_from_the_root_or_the_home_is_that_of_a_device(home: Path) -> None:
     for path in ("~/keys", home / "keys"):
         Path("compose.yaml").write_text(SERVICE % f"volumes: ['{path}:/x:ro']")
-        assert f"no node shares {home}/keys" in refused()
+        assert f"no node shares the host folder {home}/keys" in refused()
 
 
 def test_what_an_image_is_built_from_counts(home: Path) -> None:

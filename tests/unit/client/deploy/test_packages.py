@@ -65,7 +65,7 @@ def test_what_cannot_be_had_is_told_once_with_all_nodes_that_lack_it() -> None:
         "there is no wheel of x for Python 3.12 on armv7l with musl (a, b, c and 1 more);"
         " nor for Python 3.12 on x86_64 with glibc 2.36 (pc)"
     )
-    assert "check the name" in refusal.next
+    assert "check the package name" in refusal.next
     refusal = refused([Chosen(PI, (), NO_X), Chosen(PC, (wheel("x.whl"),))])
     assert refusal is not None
     assert "exclude those nodes" in refusal.next

@@ -163,5 +163,5 @@ def test_layers_packed_with_zstd_arrive_packed_with_gzip() -> None:
 
     layer = subprocess.check_output(["zstd", "-c"], input=LAYERS[0])
     assert Cluster().take(archive(layer))[0] == LAYERS[:1]
-    with pytest.raises(UnusableError, match="cannot unpack"):
+    with pytest.raises(UnusableError, match="cannot decompress"):
         Cluster().take(archive(layer[:-9]))

@@ -66,7 +66,7 @@ def test_on_windows_the_engine_is_behind_a_named_pipe(monkeypatch):
     assert address_of(engine_socket(r"\\.\pipe\other")) == "npipe:////./pipe/other"
     monkeypatch.setenv("DOCKER_HOST", "npipe:////./pipe/dockerDesktopLinuxEngine")
     assert address_of(engine_socket()) == "npipe:////./pipe/dockerDesktopLinuxEngine"
-    with pytest.raises(UsageError, match="behind ssh://"):
+    with pytest.raises(UsageError, match="at ssh://"):
         engine_socket("ssh://far")
 
 

@@ -674,7 +674,7 @@ async def test_a_name_in_use_is_refused_and_free_again_once_it_ended(tmp_path) -
         ({"name": "Not A Name"}, "--name not-a-name"),
         ({"command": []}, "needs a command"),
         ({"kind": "container"}, "needs an image"),
-        ({"kind": "process", "image": "x"}, "has no image"),
+        ({"kind": "process", "image": "x"}, "cannot have an image"),
         ({"env": {"A=B": "x"}}, "environment variable"),
         ({"env": {"A": "x\0"}}, "null byte"),
         ({"constraints": ["zone=garden"]}, "KEY==VALUE"),

@@ -82,8 +82,8 @@ async def test_a_workload_that_runs_everywhere_and_failed_everywhere_can_be_depl
             {"volumes": [{"name": "a", "path": "/x"}, {"name": "b", "path": "x/y"}]},
             "the volume a is mounted at the same path",
         ),
-        ({"volumes": [{"name": "a", "path": "/"}]}, "has the path '/'"),
-        ({"volumes": [{"name": "a", "path": "../x"}]}, "has the path '../x'"),
+        ({"volumes": [{"name": "a", "path": "/"}]}, "has the invalid path '/'"),
+        ({"volumes": [{"name": "a", "path": "../x"}]}, "has the invalid path '../x'"),
         ({"volumes": [{"name": "a", "path": "/tmp/"}]}, "temporary files"),
     ],
 )

@@ -117,7 +117,7 @@ async def test_the_command_checks_a_release_first_and_says_how_pip_updates(tmp_p
         assert "no such file" in await said(tmp_path / "nothing.tar.gz")
         archive = packed(folder)
         archive.write_bytes(archive.read_bytes()[:300])
-        assert "it is cut off" in await said(archive)
+        assert "is truncated" in await said(archive)
         SIGNER.agent(folder, b"an agent", "8.0.0", "arm64")
         assert "mixes the versions 8.0.0 and 9.0.0" in await said(folder)
         SIGNER.agent(folder, b"an agent", NEW, "arm64")

@@ -201,7 +201,7 @@ def test_a_file_lies_over_what_the_first_one_includes() -> None:
         ("services: {a: {extends: {file: ok.yaml, service: b}}}", "there is no service 'b' in ok.yaml"),
         (
             "services: {a: {extends: {file: loop.yaml, service: a}}}",
-            "loop.yaml:1 services.a.extends it extends",
+            "loop.yaml:1 services.a.extends the service extends",
         ),
         (
             "services: {a: {extends: {file: far.yaml, service: b}}}",

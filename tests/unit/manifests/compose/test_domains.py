@@ -128,8 +128,8 @@ def test_only_domains_of_labels_are_implied() -> None:
         ({"x-domain": "a_b"}, "is not a domain"),
         ({"x-domain": {"name": "a.de", "implied": True}}, "unknown field"),
         ({"x-domain": "a.de", "x-domains": "b.de"}, "mean the same"),
-        ({"x-domain": "a.de", "expose": [80], "ports": ["22:22"]}, "has several (22, 80)"),
-        ({"x-domain": "a.de", "ports": ["80-81:80-81"]}, "has several (80, 81)"),
+        ({"x-domain": "a.de", "expose": [80], "ports": ["22:22"]}, "has several ports (22, 80)"),
+        ({"x-domain": "a.de", "ports": ["80-81:80-81"]}, "has several ports (80, 81)"),
         ({"x-domain": "a.de", "deploy": {"mode": "replicated-job"}}, "only a service can have a domain"),
         ({"x-domain": "a.de", "network_mode": "service:vpn"}, "put the domain on vpn"),
     ],
@@ -171,7 +171,7 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
             "which is not an IP address or a network",
         ),
         (router(HOST, "routers.r.middlewares=lan", LAN + ",::2" * 70), "at most 64 entries"),
-        (router(HOST, "routers.r.middlewares[0]=auth"), "its option"),
+        (router(HOST, "routers.r.middlewares[0]=auth"), "the router option"),
         (router(label_file="more"), "label_file"),
         *(
             (router(rule), "only rules of Host()")
@@ -201,7 +201,7 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
             "only a Traefik service that forwards to a port",
         ),
         (router(HOST, f"{PORT}=1", f"{PORT.replace('.s.', '.t.')}=2"), "several Traefik services"),
-        (router(HOST, "routers.r.service=s@file"), "its service s@file"),
+        (router(HOST, "routers.r.service=s@file"), "the Traefik service s@file"),
         (router(HOST, "routers.r.service=api@internal"), "an internal service of Traefik"),
         (router(expose=[80, 81]), "the route does not specify which of the ports 80, 81 to use"),
         (router(restart="no"), "only a service can have a domain"),
@@ -211,7 +211,7 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
             router(HOST, f"routers.s.rule={HOST}", "routers.s.middlewares=lan", LAN),
             "with other allowed addresses",
         ),
-        (nginx(host=",".join(f"a{n}.de" for n in range(65))), "may have 64 domains"),
+        (nginx(host=",".join(f"a{n}.de" for n in range(65))), "can have at most 64 domains"),
         (nginx(host=",".join(f"a{n}.de" for n in range(600))), "more than 512 routes"),
         (nginx(host="~^a"), "wildcard and regex hosts are not supported"),
         (nginx(host="a.de", proto="fastcgi"), "VIRTUAL_PROTO"),
@@ -307,13 +307,13 @@ def test_a_proxy_with_the_socket_is_left_out_and_nothing_waits_for_it(image: str
         web={**web, "depends_on": {"proxy": {"restart": True}}, "links": ["proxy:door"]},
     )
     assert domains == {"web": ["a.de/"]}
-    assert "is left out" in warnings
+    assert "is not deployed" in warnings
 
 
 @pytest.mark.parametrize("web", [{}, guard(HOST), router(volumes_from=["proxy"])])
 def test_a_proxy_that_nothing_replaces_is_refused_for_its_socket(web: dict) -> None:
     faults = bundle_of(proxy={"image": "traefik", "volumes": [SOCKET]}, web=web).faults
-    assert "with the engine's socket" in faults[0].text
+    assert "the container engine's socket" in faults[0].text
 
 
 def test_a_workload_of_the_largest_size_still_deploys() -> None:

@@ -77,7 +77,7 @@ def test_corners_of_the_specification_mean_what_it_says() -> None:
     )
     assert (list(workloads), len(lost), wrong) == (["a"], 2, [])
     _, (lost,), _ = read_all("{name: shop, services: {web: {image: web}}}", COMPOSE_PROJECT_NAME="other")
-    assert "COMPOSE_PROJECT_NAME does not" in lost
+    assert "COMPOSE_PROJECT_NAME is ignored" in lost
 
 
 def test_what_has_a_counterpart_is_mapped() -> None:
@@ -370,8 +370,8 @@ services:
     )
     assert lost == [
         (
-            "5 services.debug and 1 more are not deployed: they are in the inactive profile debug (to activate, "
-            "set COMPOSE_PROFILES=debug)"
+            "5 services.debug and 1 more are not deployed: they are in the inactive profile debug (to "
+            "activate, set COMPOSE_PROFILES=debug)"
         )
     ]
     assert not wrong
@@ -612,7 +612,7 @@ networks: {front: }
         ("a: {depends_on: [nobody], image: i}", "there is no service nobody"),
         ("a: {depends_on: [b], image: i}, b: {depends_on: [c], image: i}, c: {depends_on: [a], image: i}",
          "a and b depend on each other, so neither can start"),
-        ("a: {depends_on: {b: {condition: well}}, image: i}, b: {image: i}", "'well' is not known"),
+        ("a: {depends_on: {b: {condition: well}}, image: i}, b: {image: i}", "unknown condition 'well'"),
     ],
 )  # fmt: skip
 def test_a_service_that_would_wait_for_ever_is_refused(needed: str, told: str) -> None:
@@ -692,8 +692,8 @@ def test_all_variables_that_are_not_set_stand_in_one_warning() -> None:
     unset = f"{', '.join(names[:12])} and 26 more"
     assert lost == [
         (
-            "1 services.web.environment.V00 and other fields use empty values for variables that are not set: "
-            f"{unset}"
+            "1 services.web.environment.V00 and other fields use empty values for variables that are not "
+            f"set: {unset}"
         )
     ]
     assert not wrong
@@ -724,7 +724,7 @@ def test_a_port_without_a_number_outside_is_published_under_its_own_unless_someb
     assert not wrong
     root, _ = read((text % (port, 80)).encode())
     taken = convert(root, {}, load, "shop", taken=lambda app: {(3100, False): f"not {app}"})
-    assert "not shop has port 3100" in taken.lost[0].text
+    assert "not shop already uses port 3100" in taken.lost[0].text
 
 
 def test_a_service_without_an_image_is_told_so_once() -> None:
@@ -808,7 +808,7 @@ def test_notices_about_keys_in_a_list_name_those_keys() -> None:
     [
         ("cap_add: [SYS_ADMIN]", "the capability SYS_ADMIN"),
         ("ipc: host", "the host's IPC namespace"),
-        ("volumes: ['/run/user/1000/podman/podman.sock:/s:ro']", "the engine's socket"),
+        ("volumes: ['/run/user/1000/podman/podman.sock:/s:ro']", "the container engine's socket"),
         ("volumes: ['/var/lib:/s:ro']", "no node can share /var/lib"),
         (f"networks: {{default: {{aliases: {[f'n{number}' for number in range(40)]}}}}}", "41 names"),
     ],

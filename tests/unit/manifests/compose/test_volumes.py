@@ -95,7 +95,7 @@ def test_a_folder_that_is_not_there_yet_is_a_volume_named_after_it() -> None:
     assert told.startswith(
         "services.web.volumes[2] and other mounts start as empty volumes that other apps cannot see"
     )
-    assert "swarmlet share /home/ana/x /srv/x  on its node" in told
+    assert "swarmlet share /home/ana/x /srv/x  on the app's node" in told
 
 
 def test_two_folders_never_become_one_volume() -> None:
@@ -153,8 +153,8 @@ def test_folders_to_read_that_are_missing_are_empty_with_one_warning() -> None:
     assert not refused
     _, (told,), refused = one("./site:/site:ro", "./more:/more:ro", "./data:/data")
     assert told == (
-        "services.web.volumes[0] and other mounts are empty: ./site, ./more do not exist on this "
-        "machine, or contain no files"
+        "services.web.volumes[0] and other mounts are empty: ./site, ./more do not exist on this machine, "
+        "or contain no files"
     )
     assert not refused
 
@@ -179,7 +179,12 @@ services:
     assert (workloads["reader"]["volumes"], refused) == ([{"name": "own", "path": "/own"}, *taken], [])
     for wrong in ("container:web", "nobody", "reader"):
         (refusal,) = read_all(text.replace("web:ro", wrong))[2]
-        assert refusal.startswith("services.reader.volumes_from[0] it ")
+        assert refusal.startswith(
+            (
+                "services.reader.volumes_from[0] the entry must ",
+                "services.reader.volumes_from[0] volumes_from ",
+            )
+        )
 
 
 def test_services_share_the_volume_of_the_first_that_names_it() -> None:
@@ -230,7 +235,10 @@ def test_a_folder_that_a_device_lends_is_asked_for_by_its_name() -> None:
 
 def test_a_folder_to_read_that_nobody_lends_is_refused_with_the_setting_that_lends_it() -> None:
     _, lost, (told,) = one("~/My Films:/films:ro")
-    assert "no node shares /home/ana/My Films. Run  swarmlet share '/home/ana/My Films:ro'  on" in told
+    assert (
+        "no node shares the host folder /home/ana/My Films. Run  swarmlet share '/home/ana/My Films:ro'  on"
+        in told
+    )
     assert not lost
 
 

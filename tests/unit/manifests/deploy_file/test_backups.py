@@ -43,7 +43,7 @@ def test_the_top_of_a_file_gives_its_backup_to_every_workload_and_nodes_never_ge
         ("{command: x}", "", "", "1 a backup command runs inside one workload"),
         ("nightly", "", "", "1 the value must be a mapping"),
         (NIGHTLY.replace("3}", "many}"), "", "", "1 'many' is not a whole number"),
-        (NIGHTLY, "{keep: 0}", "", "4 it may be a whole number from 1 to 1000"),
+        (NIGHTLY, "{keep: 0}", "", "4 the value must be a whole number from 1 to 1000"),
         (NIGHTLY, "{schedule: often}", "", "4 backup.schedule "),
         (NIGHTLY, "", "{folder: usb}", "5 backup.folder is 'usb' here, but for db it is 'nas'"),
         ("", NIGHTLY, NIGHTLY.replace("0 3", "0 4"), "5 backup.schedule is '0 4 * * *' here, but for db"),

@@ -320,11 +320,11 @@ def test_without_service_links_the_variables_of_a_service_stay_as_they_are_writt
 def test_names_that_will_not_be_found_get_a_warning() -> None:
     db = (workload("db"), service("db"))
     for web, words in (
-        (workload(container="args: [db.other.svc]"), "db.other.svc is not found"),
+        (workload(container="args: [db.other.svc]"), "db.other.svc does not resolve"),
         (workload(container="args: [db]", kind="DaemonSet"), "DaemonSet web runs on every node"),
     ):
         assert words in warnings(web, *db, deployed=EARLIER)
-        assert "not found" not in warnings(web, *db)
+        assert "does not resolve" not in warnings(web, *db)
     assert "uses the host network" in warnings(workload("web", "args: [db]", "hostNetwork: true"), *db)
     process = workload("web", "args: [db]", "runtimeClassName: swarmlet-process")
     assert "$SWARM_SERVICE_" in warnings(process, *db)
@@ -369,7 +369,10 @@ POD, FIRST = "spec.template.spec", "spec.template.spec.containers[0]"
             f"{FIRST}.resources.limits.memory: memory_mb",
         ),
         (workload(spec="replicas: 99999"), "spec.replicas: replicas is 99999"),
-        (workload(container="}, {name: b, image: b", kind="Job"), f"{POD}.containers: 2 containers"),
+        (
+            workload(container="}, {name: b, image: b", kind="Job"),
+            f"{POD}.containers: the pod has 2 containers",
+        ),
         (
             workload(spec="replicas: 2", **WITH_CLAIM),
             f"{POD}.volumes[0].persistentVolumeClaim: several replicas cannot share a volume: run",

@@ -142,8 +142,12 @@ ROLLING = "strategy: {rollingUpdate: {maxUnavailable: 25%}}"
         ([workload(container=SIDECAR)], {}, ""),
         ([workload(container=SIDECAR, spec=ROLLING)], {}, ""),
         ([workload(container=SIDECAR)], {"deployed": EARLIER}, "older than 0.3.0"),
-        ([workload(container=f"{SIDECAR}, ports: [{{containerPort: 1, hostPort: 2000}}]")], {}, "one port"),
-        ([workload(container=SIDECAR), service("web", "{port: 53, protocol: UDP}")], {}, "by UDP"),
+        (
+            [workload(container=f"{SIDECAR}, ports: [{{containerPort: 1, hostPort: 2000}}]")],
+            {},
+            "the same port",
+        ),
+        ([workload(container=SIDECAR), service("web", "{port: 53, protocol: UDP}")], {}, "UDP clients"),
         (
             [
                 workload(

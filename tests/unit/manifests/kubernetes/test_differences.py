@@ -93,7 +93,7 @@ def test_only_those_hooks_of_helm_are_deployed_that_belong_to_an_installation() 
     hooks = (made("Job", name, f"metadata: {{annotations: {{helm.sh/hook: {name}}}}}") for name in events)
     objects = Objects({"-": "\n---\n".join(map(json.dumps, hooks)).encode()})
     assert [key.name for key in objects.manifests] == ["pre-install"]
-    assert [(int(item.line), "left out" in item.text) for item in objects.notices] == [
+    assert [(int(item.line), "is ignored" in item.text) for item in objects.notices] == [
         (1, True),
         (3, True),
         (5, True),

@@ -191,7 +191,7 @@ def test_waiting_goes_on_while_a_node_may_take_it(
     args, args.rest = parse(build(), ("run", "--wait", "--", "x"))
     assert args.run(args, Changing(waits, waits, RUNNING, over), Renderer(color=False)) == 0
     said = capsys.readouterr().err
-    assert said.count("starts automatically: pi: 1 cores asked") == 1
+    assert said.count("start automatically: pi: 1 cores asked") == 1
     assert said.endswith("lamp succeeded\n")
 
 

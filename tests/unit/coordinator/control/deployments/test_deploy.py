@@ -102,12 +102,12 @@ async def test_a_dry_run_says_where_replicas_would_go_and_changes_nothing(tmp_pa
 @pytest.mark.parametrize(
     ("asked", "words"),
     [
-        ({"mode": "daemon", "replicas": 3}, "one replica on every node"),
+        ({"mode": "daemon", "replicas": 3}, "one replica on every matching node"),
         ({"mode": "singleton", "replicas": 2}, "one replica"),
         ({"mode": "service", "retries": 2}, "retries applies only to tasks"),
         ({"mode": "singleton", "restart": "never"}, "always restarted"),
         ({"health": {"http": "/", "tcp": True}}, "http and tcp"),
-        ({"health": {}}, "checks by nothing"),
+        ({"health": {}}, "but uses nothing"),
         ({"update": {"order": "stop-first", "max_unavailable": 0}}, "no update could ever proceed"),
         ({"user": "1000"}, "user applies only to containers"),
         ({"name": ""}, "has no name"),
