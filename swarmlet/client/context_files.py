@@ -91,7 +91,7 @@ def chosen() -> str:
     """Return the context of commands that name none."""
     path = f"{portable.config_home()}/{_FOLDER}/{_CHOSEN}"
     if os.path.isabs(path):  # noqa: PTH117 - pathlib costs milliseconds at every start
-        with contextlib.suppress(OSError, UnicodeDecodeError), open(path, encoding=("utf-8")) as file:  # noqa: PTH123
+        with contextlib.suppress(OSError, UnicodeDecodeError), open(path, encoding="utf-8") as file:  # noqa: PTH123
             return file.read().strip()[:_LONGEST] or LOCAL
     return LOCAL
 

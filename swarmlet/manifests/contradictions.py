@@ -293,7 +293,7 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
                 "components, . or ..",
                 "etc/app.conf",
             )
-        hidden = [folder for folder in ("/tmp", "/run", *request.scratch) if is_in((f"/{file.path}"), folder)]  # noqa: S108 - inside the container
+        hidden = [folder for folder in ("/tmp", "/run", *request.scratch) if is_in(f"/{file.path}", folder)]  # noqa: S108 - inside the container
         is_on_disk = bool(hidden) and max(hidden, key=len) in disk_scratch(request)
         if hidden and not is_on_disk and request.kind is Kind.CONTAINER:
             yield FieldFault(

@@ -56,7 +56,7 @@ def with_end(failure: SwarmletError, args: argparse.Namespace) -> SwarmletError 
     """Return the failure to reach this machine's coordinator with the reason, if that one ended for good."""
     with contextlib.suppress(SwarmletError):
         directory, socket = load_cluster_settings(args).config.data_dir, failure.fields["path"]
-        if socket_of(directory) == socket and os.path.exists((f"{directory}/{coordinator_paths.ENDED}")):  # noqa: PTH110 - raises nothing
+        if socket_of(directory) == socket and os.path.exists(f"{directory}/{coordinator_paths.ENDED}"):  # noqa: PTH110 - raises nothing
             from pathlib import Path  # noqa: PLC0415 - rarely needed
 
             from swarmlet.coordinator.host.exit_reason import read_end  # noqa: PLC0415 - rarely needed

@@ -126,7 +126,7 @@ def _token(args: argparse.Namespace, api: Api, lasts_s: int) -> tuple[str, str]:
 def _path(given: str | None) -> Path:
     """Return the file whose current context kubectl reads first; a link stays a link."""
     listed = (entry for entry in os.environ.get("KUBECONFIG", "").split(os.pathsep) if entry)
-    return Path(os.path.expanduser(given or next(listed, ("~/.kube/config")))).resolve()  # noqa: PTH111 - no error
+    return Path(os.path.expanduser(given or next(listed, "~/.kube/config"))).resolve()  # noqa: PTH111 - no error
 
 
 def _unusable(path: Path, reason: str) -> SwarmletError:

@@ -86,7 +86,7 @@ class Given:
 
 def _folder_of(path: str) -> str:
     """Return the folder of a file, from which its relative paths begin."""
-    return (".") if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
+    return "." if descriptor_of(path) is not None else os.path.dirname(os.path.expanduser(path))  # noqa: PTH111, PTH120 - a text
 
 
 def _as_json(content: Mapping[str, Any]) -> bytes:

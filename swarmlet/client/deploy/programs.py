@@ -38,7 +38,7 @@ def unbrought_file(request: SubmitRequest, *, is_program: bool = False) -> str:
     """Return the argument of a process, or its program, that names a user's file which stays here."""
     if request.image or request.files:
         return ""
-    homes = ("/home/", "/Users/", (f"{os.path.expanduser('~').rstrip('/') or '/root'}/"))  # noqa: PTH111 - never fails
+    homes = ("/home/", "/Users/", f"{os.path.expanduser('~').rstrip('/') or '/root'}/")  # noqa: PTH111 - never fails
     words = request.command[:1] if is_program else request.command[1:]
     named = (word for word in words if word.startswith(homes) or not word.startswith("/"))
     return next((word for word in named if os.path.isfile(word)), "")  # noqa: PTH113 - never fails

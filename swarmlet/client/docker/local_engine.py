@@ -77,7 +77,7 @@ def _engine_of_docker() -> tuple[str, str]:
     """Return what chooses an engine for ``docker``, and its address; no address if nothing does."""
     if address := os.environ.get("DOCKER_HOST"):
         return "DOCKER_HOST", address
-    folder = Path(os.environ.get(("DOCKER_CONFIG")) or os.path.expanduser("~/.docker"))  # noqa: PTH111 - never fails
+    folder = Path(os.environ.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker"))  # noqa: PTH111 - never fails
     context = os.environ.get("DOCKER_CONTEXT") or _text_at(folder / "config.json", "currentContext")
     if context in {"", "default"}:
         return "", ""

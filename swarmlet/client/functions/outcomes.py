@@ -126,7 +126,7 @@ def _advice(failure: Exception, traceback: str) -> str:
     if isinstance(failure, MemoryError):
         return f"the worker is out of memory; {MORE_MEMORY}"
     if isinstance(failure, FileNotFoundError):
-        way = (", at paths relative to your working directory") * os.path.isabs(str(failure.filename))  # noqa: PTH117
+        way = ", at paths relative to your working directory" * os.path.isabs(str(failure.filename))  # noqa: PTH117
         return f"the node has only the local files that you list in  files=[...]{way}"
     name = str(failure.args[0]).strip("'") if isinstance(failure, KeyError) and failure.args else ""
     way = (

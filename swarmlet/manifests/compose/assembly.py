@@ -146,9 +146,9 @@ class _Reader:
             return dict(self._files[path])
         try:
             if self._count > MOST_FILES:
-                raise ValueError((f"the project uses more than {MOST_FILES} Compose files"))  # noqa: TRY301 - told as others are
+                raise ValueError(f"the project uses more than {MOST_FILES} Compose files")  # noqa: TRY301 - told as others are
             if path.startswith(_REMOTE):
-                raise ValueError((f"{path[:80]} is a remote file: download it, and use the local copy"))  # noqa: TRY301
+                raise ValueError(f"{path[:80]} is a remote file: download it, and use the local copy")  # noqa: TRY301
             root, faults = self._disk.read(path)
             if "workloads" in parts_of(root) or not isinstance(root.content, dict):
                 raise ValueError(f"{path} is not a Compose file")  # noqa: TRY301

@@ -16,7 +16,7 @@ def warn_of_differences(pod: Pod) -> None:
         _of_probes(container)
         _of_group(pod, container)
         for port in container.at("ports").items():
-            if port.at(("hostPort")) and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
+            if port.at("hostPort") and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
                 port.at("hostIP").warn("is ignored: the port opens on all addresses of the node")
     for owner in (pod.spec, *pod.containers, *pod.steps) if pod.is_process else ():
         for field in filter(

@@ -36,7 +36,7 @@ def admin(cluster: World, *words: str | bytes, **given: object) -> subprocess.Co
 
 def run(words: Sequence[str | bytes], **given: object) -> subprocess.CompletedProcess[str]:
     asked: dict[str, object] = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **given}
-    return subprocess.run(words, text=True, errors=("replace"), timeout=30, check=False, **asked)  # type: ignore[call-overload]
+    return subprocess.run(words, text=True, errors="replace", timeout=30, check=False, **asked)  # type: ignore[call-overload]
 
 
 @pytest.mark.parametrize(

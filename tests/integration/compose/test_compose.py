@@ -118,7 +118,7 @@ def test_services_of_an_application_find_each_other_and_no_others(world: World, 
         world.wait_state(name, "ready")
     client = docker.APIClient(version="auto")
     nodes = [f"stratoswarm.node={row['node_uid']}" for row in world.ask("/v1/nodes")["items"]]
-    networks = lambda: [found for node in nodes for found in client.networks(filters={("label"): node})]  # noqa: E731
+    networks = lambda: [found for node in nodes for found in client.networks(filters={"label": node})]  # noqa: E731
     with shell_image() as image:
 
         def deploy(app: str, text: str) -> None:

@@ -156,7 +156,7 @@ def test_a_compose_file_gives_what_docker_compose_gives(world: World, tmp_path: 
 
     for (case, service), text in PRINTED.items():
         try:
-            eventually(lambda: lines(case, service) == text.split(("|")), deadline_s=MANY_CONTAINERS_S)  # noqa: B023
+            eventually(lambda: lines(case, service) == text.split("|"), deadline_s=MANY_CONTAINERS_S)  # noqa: B023
         except AssertionError:
             why = world.stratoswarm("ps", "-a", "--app", apps[case]).stdout
             pytest.fail(f"{service} of {case} printed {lines(case, service)}, not {text}:\n{why}")

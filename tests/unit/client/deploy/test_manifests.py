@@ -159,6 +159,7 @@ def test_all_faults_have_their_lines_and_the_command_that_leaves_them_out() -> N
     )
     assert "b.yaml:1 Ingress/web spec: this field is required" in answer
     assert (
-        "\nstratoswarm deploy a.yaml b.yaml --namespace=shop --without Ingress,privileged  leaves" in answer
+        "\nstratoswarm deploy a.yaml b.yaml --namespace=shop --without Ingress,privileged  deploys without"
+        in answer
     )
     assert names(files, *files, "--without", "Ingress,privileged") == ["default/db", "default/web"]

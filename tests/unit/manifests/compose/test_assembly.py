@@ -56,7 +56,7 @@ def read_files(
     """Return what files hold together, and what is missing or wrong in them."""
     faults: list[Fault] = []
     root = assemble(paths, Texts(texts), variables, Missing(faults, faults), faults)
-    return plain(root), [(f"{fault.line.file}:{fault.line} {fault.path} {fault.text}") for fault in faults]  # type: ignore[attr-defined]
+    return plain(root), [f"{fault.line.file}:{fault.line} {fault.path} {fault.text}" for fault in faults]  # type: ignore[attr-defined]
 
 
 def merged(under: str, over: str) -> dict[str, Any]:

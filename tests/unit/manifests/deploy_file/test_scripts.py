@@ -62,7 +62,7 @@ def test_a_version_that_cannot_hold_is_a_fault(fields, fault) -> None:
 
 
 def command(root: Value) -> object:
-    held = root.content[("workloads")].content["web"].content["command"].content  # type: ignore[index, union-attr, call-overload]
+    held = root.content["workloads"].content["web"].content["command"].content  # type: ignore[index, union-attr, call-overload]
     return [one.content for one in held] if isinstance(held, list) else held
 
 
@@ -91,7 +91,7 @@ def test_the_source_runs_unless_a_command_says_otherwise(fields: str, runs: obje
 def test_requirements_are_a_list_or_the_name_of_a_file(asked: str, needed: tuple[str, ...]) -> None:
     root, found, faults = looked(f"kind: python, source: app, requirements: {asked}")
     assert (found, faults) == ({"web": needed}, [])
-    assert ("requirements") not in root.content["workloads"].content["web"].content  # type: ignore[index, union-attr, operator, call-overload]
+    assert "requirements" not in root.content["workloads"].content["web"].content  # type: ignore[index, union-attr, operator, call-overload]
 
 
 @pytest.mark.parametrize(
