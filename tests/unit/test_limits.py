@@ -142,9 +142,9 @@ async def test_patches_that_would_grow_large_are_refused_and_change_nothing(
     variables = [{"name": "A", "value": "x" * 50_000}, {"name": "B", "value": "$(A)" * 50_000}]
     changes = {
         "copies more than": [long, *[{"op": "copy", "from": "/x", "path": "/x/-"}] * 12],
-        "more than 1 MiB": of_container(env=variables),
+        "larger than 1 MiB": of_container(env=variables),
         "10000 variables": of_container(envFrom=[{"configMapRef": {"name": "c"}}] * 5000),
-        "too many fields": of_container(**{f"k{number}": 1 for number in range(20_000)}),
+        "too many unknown fields": of_container(**{f"k{number}": 1 for number in range(20_000)}),
         "larger than 1048576 bytes": of_container(env=[{"name": "L", "value": "(sealed)"}] * 5000),
         "1024 characters": {"x" * 2000: 1},
     }

@@ -140,7 +140,7 @@ def test_what_never_ran_is_shown_without_a_code_and_with_its_reason(cluster: Wor
     assert (done.returncode, "error SWL-512" in done.stderr) == (1, True)
     assert cluster.workload("never")["exit_code"] is None
     shown = cluster.stratoswarm_ok("inspect", "never")
-    assert "exit:     none, it failed to start\n" in shown
+    assert "exit:     none, the workload failed to start\n" in shown
     assert "SWL-501: the command /no/such does not exist" in shown
 
 

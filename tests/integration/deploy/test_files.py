@@ -37,9 +37,15 @@ def test_what_is_no_file_or_leads_elsewhere_is_refused(world: World, tmp_path: P
     done = world.stratoswarm("run", "--file", str(tmp_path / "none"), "--", "true")
     assert (done.returncode, "no such file" in done.stderr) == (2, True)
     done = world.stratoswarm("run", "--file", "/etc/hostname:../up", "--", "true")
-    assert (done.returncode, "it may lead to a file below" in done.stderr) == (2, True)
+    assert (done.returncode, "it must be a file path without empty components, . or .." in done.stderr) == (
+        2,
+        True,
+    )
     done = world.stratoswarm("run", "--file", "/etc/hostname:/etc/foo", "--", "true")
-    assert (done.returncode, "a process finds its files in its own directory" in done.stderr) == (2, True)
+    assert (done.returncode, "files for a process must be inside its working directory" in done.stderr) == (
+        2,
+        True,
+    )
     (tmp_path / "app").mkdir()
     script = tmp_path / "app" / "greet.sh"
     script.write_text("#!/bin/sh\necho hello\n")
@@ -105,7 +111,7 @@ def test_a_single_program_needs_no_command(world: World, tmp_path: Path) -> None
     world.wait_state("pi-1", "ready")
     (tmp_path / "tool.sh").write_text("#!/bin/sh\necho it works\n")
     done = world.stratoswarm("run", "--source", str(tmp_path / "tool.sh"))
-    assert (done.returncode, "is no program" in done.stderr) == (2, True)
+    assert (done.returncode, "is not an executable program" in done.stderr) == (2, True)
     (tmp_path / "tool.sh").chmod(0o755)
     world.stratoswarm_ok("run", "--name", "tool", "--wait", "--source", str(tmp_path / "tool.sh"))
     assert world.stratoswarm_ok("logs", "tool") == "it works\n"

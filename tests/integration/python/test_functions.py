@@ -119,7 +119,7 @@ def test_each_kind_of_failure_takes_the_place_of_its_result_on_request(swarm: Sw
 
 def test_an_input_that_kills_its_worker_among_short_ones_fails_alone(swarm: Swarm) -> None:
     results = list(swarm.map(lambda n: os._exit(3) if n == 700 else n, range(1000), return_exceptions=True))
-    assert "exit code 3" in results.pop(700).what
+    assert "exited with code 3" in results.pop(700).what
     assert results == [n for n in range(1000) if n != 700]
 
 
@@ -143,7 +143,7 @@ def test_what_cannot_run_is_refused_with_its_next_step(swarm: Swarm) -> None:
     with pytest.raises(UsageError, match="no argument worker") as raised:
         swarm.map(abs, [1], worker=2)
     assert "workers" in raised.value.next
-    with pytest.raises(UsageError, match="no node that this could run on"):
+    with pytest.raises(UsageError, match="no node that can run this workload"):
         swarm.map(abs, [1], constraints=["name==nobody"])
     assert swarm.workloads() == []
     failure = failure_of(swarm.map(abs, [1], resources={"gpus": 1}))
