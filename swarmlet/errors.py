@@ -176,13 +176,13 @@ class Code:
     # ---- 1xx tokens and admission
     JOIN_REFUSED: Final = _entry(
         "SWL-100", RefusedError, Exit.REFUSED,
-        "the cluster refused the join: it did not make this token, or somebody altered the token",
+        "the cluster refused the join: the token was not issued by this cluster, or was altered",
         _NOTHING_HERE, _MINT,
     )
     TOKEN_PREFIX: Final = _entry(
         "SWL-101", RefusedError, Exit.REFUSED,
         "this is not a join token: {detail}",
-        _NOTHING_HERE, "paste the whole token, it begins with swarm_join_; or " + _MINT,
+        _NOTHING_HERE, "paste the whole token, which starts with swarm_join_; or " + _MINT,
     )
     TOKEN_CHECKSUM: Final = _entry(
         "SWL-102", RefusedError, Exit.REFUSED,
@@ -191,7 +191,7 @@ class Code:
     )
     TOKEN_VERSION: Final = _entry(
         "SWL-103", RefusedError, Exit.REFUSED,
-        "the join token has a format this version does not know: {detail}",
+        "this version does not support the format of the join token: {detail}",
         _NOTHING_HERE, "update swarmlet, or " + _MINT,
     )
     TOKEN_EXPIRED: Final = _entry(
@@ -211,22 +211,22 @@ class Code:
     )
     TOKEN_NETWORK: Final = _entry(
         "SWL-107", RefusedError, Exit.REFUSED,
-        "the token does not admit devices from the address {seen}, only from {cidrs}",
+        "the token does not allow devices to join from the address {seen}, only from {cidrs}",
         _NOTHING_HERE, _MINT + " --cidr {seen}",
     )
     TOKEN_CLASS: Final = _entry(
         "SWL-108", RefusedError, Exit.REFUSED,
-        "the token admits {allowed} nodes and this device is {found}",
+        "the token allows only nodes of the class {allowed}, but this device's class is {found}",
         _NOTHING_HERE, _MINT + " --node-type {found}",
     )
     TOKEN_NAME: Final = _entry(
         "SWL-109", RefusedError, Exit.REFUSED,
-        "the token admits only a node named {pattern} and this one is named {name}",
-        _NOTHING_HERE, "set SWARM_NODE_NAME to a name that fits, or " + _MINT,
+        "the token allows only a node named {pattern}, but this device is named {name}",
+        _NOTHING_HERE, "set SWARM_NODE_NAME to a matching name, or " + _MINT,
     )
     JOIN_THROTTLED: Final = _entry(
         "SWL-110", RefusedError, Exit.REFUSED,
-        "too many joins from {seen} failed, so the cluster refuses joins from there for {seconds} s",
+        "too many joins from {seen} failed, so the cluster blocks joins from that address for {seconds} s",
         _NOTHING_HERE, "wait {seconds} s and join again with a valid token",
     )
     NODE_BLOCKED: Final = _entry(
@@ -238,8 +238,8 @@ class Code:
     )
     TOKEN_MISSING: Final = _entry(
         "SWL-112", UsageError, Exit.USAGE,
-        "no join token was given and this device has no identity yet",
-        _NOTHING_HERE, "swarmlet join --token-file FILE; to make one, " + _MINT,
+        "this device has not joined a cluster yet, and no join token was given",
+        _NOTHING_HERE, "run  swarmlet join --token-file FILE;  to create a token, " + _MINT,
     )
     TOKEN_FILE_PERMISSIONS: Final = _entry(
         "SWL-113", LocalError, Exit.REFUSED,
@@ -253,66 +253,63 @@ class Code:
     )
     REFUSED_UNKNOWN: Final = _entry(
         "SWL-115", RefusedError, Exit.REFUSED,
-        "the cluster refused the join for a reason this version does not know ({theirs})",
-        _NOTHING_HERE, "update swarmlet; on the coordinator  stratoswarm audit  shows the reason",
+        "the cluster refused the join with an error that this version does not recognize ({theirs})",
+        _NOTHING_HERE, "update swarmlet; to see the reason, run this on the coordinator:  stratoswarm audit",
     )
     CLUSTER_TROUBLED: Final = _entry(
         "SWL-116", PeerError, Exit.FAILED,
-        "the coordinator has a problem of its own and cannot admit devices now ({theirs})",
+        "the coordinator has an internal problem and cannot accept new devices now ({theirs})",
         _NOTHING_HERE,
-        "on the coordinator  stratoswarm cluster status  shows the problem; solve it, then join again",
+        "to see the problem, run  stratoswarm cluster status  on the coordinator; fix the problem, then join again",
     )
     JOIN_NEEDS_TOKEN: Final = _entry(
         "SWL-117", UsageError, Exit.USAGE,
-        "{found}; to join a cluster you need a token from it",
+        "{found}; to join a cluster you need a join token from that cluster",
         _NOTHING_HERE,
         _MINT + "  and on this device  swarmlet discover-and-join --token-file FILE",
     )
     TOKEN_EMPTY: Final = _entry(
         "SWL-118", RefusedError, Exit.REFUSED,
-        "{source} is empty and should hold a join token",
+        "{source} is empty, but must contain a join token",
         _NOTHING_HERE,
-        _MINT + " -q  and put the line that it prints there",
+        _MINT + " -q  and use the token that the command prints",
     )
     PAIRING_OFF: Final = _entry(
         "SWL-119", RefusedError, Exit.REFUSED,
-        "the cluster {cluster} at {address} admits no device without a join token",
+        "the cluster {cluster} at {address} does not accept devices without a join token",
         _NOTHING_HERE,
-        "on the coordinator run  stratoswarm cluster discovery on,  or make a token:"
-        "  stratoswarm cluster create-join-token",
+        "on the coordinator run  stratoswarm cluster discovery on,  or create a token:  stratoswarm cluster create-join-token",
     )
     PAIRING_DENIED: Final = _entry(
         "SWL-120", RefusedError, Exit.REFUSED,
-        "an administrator of the cluster {cluster} denied this device, which showed the code {shown}",
-        _NOTHING_HERE, "ask an administrator of the cluster for a join token; a device that has one needs no code",
+        "an administrator of the cluster {cluster} denied this device's request to join (pairing code {shown})",
+        _NOTHING_HERE, "ask an administrator of the cluster for a join token; with a token, no pairing code is needed",
     )
     PAIRING_OVER: Final = _entry(
         "SWL-121", RefusedError, Exit.TIMED_OUT,
-        "the code {shown} is no longer valid: no administrator approved it in time, or the coordinator restarted",
+        "the pairing code {shown} is no longer valid: no administrator approved it in time, or the coordinator restarted",
         _NOTHING_HERE, "run the same command again to get a new code",
     )
     PAIRING_BUSY: Final = _entry(
         "SWL-122", RefusedError, Exit.REFUSED,
-        "too many devices already wait for approval by the cluster {cluster}",
+        "too many devices are already waiting for approval to join the cluster {cluster}",
         _NOTHING_HERE, "try again in {seconds} s, or use a token: stratoswarm cluster create-join-token",
     )
     PAIRING_CHOICE: Final = _entry(
         "SWL-123", UsageError, Exit.USAGE,
-        "{found}; without a join token you have to name the one that this device should ask",
+        "{found}; without a join token you must specify which cluster to join",
         _NOTHING_HERE,
-        "swarmlet discover-and-join --cluster HOST:PORT;  on a coordinator  stratoswarm cluster status  shows the key"
-        " of its cluster",
+        "run  swarmlet discover-and-join --cluster HOST:PORT;  to see a cluster's key, run this on its coordinator:  stratoswarm cluster status",
     )
     PAIRING_FORGED: Final = _entry(
         "SWL-124", RefusedError, Exit.REFUSED,
-        "the answer of {address} does not approve this device: {detail}",
+        "the approval from {address} is not valid for this device: {detail}",
         _NOTHING_HERE, "use a join token: on the coordinator run  stratoswarm cluster create-join-token",
     )
     TOKEN_FILE_PLACE: Final = _entry(
         "SWL-125", LocalError, Exit.REFUSED,
-        "other users can write the token file {path}, so it is not safe to use: it is on {system}, which stores no"
-        " permissions",
-        _NOTHING_HERE, "copy it to a disk of this machine, or give it as  --token-file - <{path}",
+        "other users can write the token file {path}, so it is not safe to use: the file is on {system}, which does not support file permissions",
+        _NOTHING_HERE, "copy the file to a local disk, or pass it on standard input:  --token-file - <{path}",
     )
     TOKEN_SEVERAL: Final = _entry(
         "SWL-126", RefusedError, Exit.REFUSED,
@@ -322,7 +319,7 @@ class Code:
     NOT_REPLACEABLE: Final = _entry(
         "SWL-127", RefusedError, Exit.REFUSED,
         "no device can replace {name}: {detail}",
-        NOTHING, "to replace the node that has its place now:  stratoswarm cluster create-join-token --replace {name}",
+        NOTHING, "to replace the node that took over from it, run:  stratoswarm cluster create-join-token --replace {name}",
     )
     GROUP_TOKEN_EXPIRED: Final = _entry(
         "SWL-128", RefusedError, Exit.REFUSED,
@@ -331,7 +328,7 @@ class Code:
     )
     GROUP_FULL: Final = _entry(
         "SWL-129", RefusedError, Exit.FAILED,
-        "the token {jti} admits {max_uses} node(s) at a time, and that limit is reached",
+        "the token {jti} allows {max_uses} node(s) at a time, and that limit is reached",
         "this machine has not joined yet; the agent retries if it runs as a service",
         _MINT + " --ephemeral --uses N",
     )
@@ -343,21 +340,20 @@ class Code:
     )
     NOT_SWARMLET: Final = _entry(
         "SWL-201", UnreachableError, Exit.UNREACHABLE,
-        "the program that answers at {address} is not a StratoSwarm coordinator: {detail}",
+        "the server at {address} is not a StratoSwarm coordinator: {detail}",
         _NOTHING_HERE,
         "check the address:  stratoswarm cluster create-join-token  prints it as  Cluster IP",
     )
     PIN_MISMATCH: Final = _entry(
         "SWL-202", RefusedError, Exit.REFUSED,
-        "another cluster answers at {address}: its key is {found} and this device expects {expected}",
-        "nothing was sent to it and " + _NOTHING_HERE,
-        "check the address; to join that cluster, use a token from it; if the cluster of this node is lost, restore it:"
-        "  stratoswarm cluster restore BACKUP",
+        "a different cluster is running at {address}: its key is {found} and this device expects {expected}",
+        "nothing was sent to that cluster and " + _NOTHING_HERE,
+        "check the address; to join that cluster, use one of its tokens; if this node's cluster is lost, restore it:  stratoswarm cluster restore BACKUP",
     )
     CERTIFICATE_REFUSED: Final = _entry(
         "SWL-203", RefusedError, Exit.REFUSED,
         "the cluster refused this node's certificate: {detail}",
-        "the node kept its identity", "swarmlet identity show; on the coordinator  stratoswarm nodes ls",
+        "the node kept its identity", "run  swarmlet identity show  on this node, and compare with  stratoswarm nodes ls  on the coordinator",
     )
     NAME_UNRESOLVED: Final = _entry(
         "SWL-204", UnreachableError, Exit.UNREACHABLE,
@@ -367,12 +363,12 @@ class Code:
     TIMED_OUT: Final = _entry(
         "SWL-205", UnreachableError, Exit.TIMED_OUT,
         "{what_waited} took longer than {seconds} s",
-        NOTHING, "try again, with a longer --timeout where there is one",
+        NOTHING, "try again, with a longer --timeout if the command has that option",
     )
     CERTIFICATE_ROLE: Final = _entry(
         "SWL-206", RefusedError, Exit.REFUSED,
-        "{address} showed the certificate of a node of this cluster, not of its coordinator",
-        "nothing was sent to it and " + _NOTHING_HERE, "check the address",
+        "the server at {address} has the certificate of a node of this cluster, not of its coordinator",
+        "nothing was sent to that server and " + _NOTHING_HERE, "check the address",
     )
     NODE_REVOKED: Final = _entry(
         "SWL-207", RefusedError, Exit.REFUSED,
@@ -382,12 +378,12 @@ class Code:
     )
     PROTOCOL_VERSION: Final = _entry(
         "SWL-208", PeerError, Exit.FAILED,
-        "the coordinator at {address} speaks protocol version {theirs}, this swarmlet speaks {ours}",
-        _NOTHING_HERE, "update the older of the two",
+        "the coordinator at {address} uses protocol version {theirs}, but this swarmlet uses version {ours}",
+        _NOTHING_HERE, "update the coordinator or swarmlet, whichever is older",
     )
     LEAVE_UNCONFIRMED: Final = _entry(
         "SWL-209", UnreachableError, Exit.UNREACHABLE,
-        "this node could not tell the cluster that it leaves: {detail}",
+        "failed to notify the cluster that this node is leaving: {detail}",
         "the node kept its identity and is still a member",
         "try again when the coordinator can be reached; or run  swarmlet leave --force  here and"
         "  stratoswarm nodes rm {name}  on the coordinator",
@@ -400,40 +396,37 @@ class Code:
     CERTIFICATE_INVALID: Final = _entry(
         "SWL-211", RefusedError, Exit.REFUSED,
         "the certificate of {address} is not valid: {detail}",
-        "nothing was sent to it and " + _NOTHING_HERE,
+        "nothing was sent to that server and " + _NOTHING_HERE,
         "check the clock of the coordinator's machine and restart the coordinator, which renews its certificate",
     )
     CLUSTER_NOT_FOUND: Final = _entry(
         "SWL-212", NotFoundError, Exit.NOT_FOUND,
-        "this device did not find the cluster of the token in {seconds} s: {detail}",
+        "this device did not find the token's cluster within {seconds} s: {detail}",
         "the token did not leave this device and " + NOTHING,
-        "swarmlet discover  shows each way to find clusters and what went wrong with it; or name the address:"
-        "  swarmlet join --cluster HOST:PORT",
+        "to see why each discovery method failed, run  swarmlet discover;  or specify the address:  swarmlet join --cluster HOST:PORT",
     )
     GRACE_OVER: Final = _entry(
         "SWL-213", RefusedError, Exit.REFUSED,
         "this node was offline for too long to reconnect automatically: {detail}",
         "the node kept its identity and keeps retrying",
-        "on the coordinator run  stratoswarm nodes readmit {name}; or here  swarmlet leave --force  and join with a new"
-        " token",
+        "on the coordinator run  stratoswarm nodes readmit {name};  or on this node run  swarmlet leave --force  and join with a new token",
     )
     NODE_UNKNOWN: Final = _entry(
         "SWL-214", RefusedError, Exit.REFUSED,
-        "the cluster does not know this node at the moment: {detail}",
+        "the cluster has no record of this node at the moment: {detail}",
         "the node kept its identity, its workloads keep running, and it retries",
-        "on the coordinator  stratoswarm nodes ls --all",
+        "to check whether the node is listed, run this on the coordinator:  stratoswarm nodes ls --all",
     )
     COORDINATOR_OUTRANKED: Final = _entry(
         "SWL-215", RefusedError, Exit.REFUSED,
-        "the coordinator at {address} has been replaced: the cluster was restored elsewhere since",
+        "the coordinator at {address} has been replaced: the cluster was restored on another machine",
         "the node ignores that coordinator, its workloads keep running, and it looks for the restored cluster",
-        "start the restored coordinator: stratoswarm up  there; if that one is lost permanently, update the former one"
-        " and run  stratoswarm cluster recover  on its machine",
+        "go to the machine with the restored cluster and run  stratoswarm up  there; if that machine is lost permanently, update the old coordinator and run  stratoswarm cluster recover  on its machine",
     )
     NODE_RESTORED_ELSEWHERE: Final = _entry(
         "SWL-216", RefusedError, Exit.REFUSED,
         "the cluster was restored on {machine}, which has taken over this node's identity",
-        "this machine stopped its workloads and takes no more; its volumes stay in {path}",
+        "this machine stopped its workloads and accepts no new ones; its volumes stay in {path}",
         "to join as a new node run  swarmlet leave --data-dir {path},  then join with a new token and another"
         " name:  swarmlet join --node-name NAME",
     )
@@ -446,36 +439,36 @@ class Code:
     DATA_DIR_UNWRITABLE: Final = _entry(
         "SWL-301", StateError, Exit.FAILED,
         "the data directory {path} cannot be written: {detail}",
-        _NOTHING_HERE, "make it writable or choose another with --data-dir",
+        _NOTHING_HERE, "make the directory writable, or choose another one with --data-dir",
     )
     DISK_FULL: Final = _entry(
         "SWL-302", StateError, Exit.FAILED,
         "the disk that holds {path} is full",
-        "the files that were on it are unharmed", "free some space and run the same command again",
+        "existing files are not affected", "free some space and run the same command again",
     )
     IDENTITY_PERMISSIONS: Final = _entry(
         "SWL-303", StateError, Exit.FAILED,
         "the identity in {path} belongs to another user or other users can read it",
-        "the agent did not use it", "{first}let only its owner read it (chmod 600), or join again with a new token",
+        "the agent did not use it", "{first}make the files readable only by their owner (chmod 600), or join again with a new token",
     )
     PORT_IN_USE: Final = _entry(
         "SWL-304", LocalError, Exit.FAILED,
-        "port {port} is taken{holder}",
+        "port {port} is in use{holder}",
         _NOTHING_HERE, "stop the program that uses it, or choose another port with {key}",
     )
     PORT_FORBIDDEN: Final = _entry(
         "SWL-305", LocalError, Exit.FAILED,
-        "this user may not listen on port {port}",
+        "this user is not allowed to listen on port {port}",
         _NOTHING_HERE, "choose a port above 1023 with {key}, or grant CAP_NET_BIND_SERVICE",
     )
     ALREADY_RUNNING: Final = _entry(
         "SWL-306", LocalError, Exit.FAILED,
         "another {program} already uses {path} (process {pid})",
-        NOTHING, "{first}stop it first, or choose another data directory",
+        NOTHING, "{first}stop that process first, or choose another data directory",
     )
     NOT_JOINED: Final = _entry(
         "SWL-307", StateError, Exit.FAILED,
-        "this device has no identity in {path}",
+        "this device has not joined a cluster: there is no identity in {path}",
         _NOTHING_HERE, "{first}swarmlet join --token-file FILE",
     )
     AGENT_NOT_RUNNING: Final = _entry(
@@ -485,36 +478,34 @@ class Code:
     )
     JOURNAL_DAMAGED: Final = _entry(
         "SWL-309", StateError, Exit.FAILED,
-        "both copies of the assignment journal are damaged: {detail}",
+        "both copies of the agent's saved list of workloads (the journal) are damaged: {detail}",
         "containers keep running, processes stopped with the agent, and the agent kept the damaged files beside the new"
         " ones",
-        "do nothing if the node reaches the coordinator, which sends the assignments again",
+        "no action is needed if the node can reach the coordinator, which sends the list again",
     )
     IDENTITY_NOT_REMOVED: Final = _entry(
         "SWL-310", StateError, Exit.FAILED,
         "{told}, but the agent could not remove the identity of this device from {path}: {detail}",
-        "the identity is still there, and the workloads on this node have stopped",
+        "the identity is still on disk, and the workloads on this node have stopped",
         "make {path} writable, then run  swarmlet leave  again",
     )
     DATA_DIR_OWNER: Final = _entry(
         "SWL-311", StateError, Exit.FAILED,
-        "the data directory {path} belongs to user {owner}; this program runs as user {uid}, who may not use it",
+        "the data directory {path} belongs to user {owner}, and this program runs as user {uid}, who has no access to it",
         _NOTHING_HERE,
-        "as root run  chown -R {uid}:{gid} {path}  (for a container: on the host, with the folder that is mounted there)",
+        "as root run  chown -R {uid}:{gid} {path}  (for a container, run this on the host, with the folder that is mounted at that path)",
     )
     USER_UNCHANGEABLE: Final = _entry(
         "SWL-312", LocalError, Exit.FAILED,
-        "the agent started as root and could not change to the user {user} of SWARM_RUN_AS: {detail}",
+        "the agent started as root and failed to switch to the user {user} (SWARM_RUN_AS): {detail}",
         "nothing was started",
-        "if that user may not read a file, let all users read the program (chmod -R go+rX); else give the container the"
-        " capabilities SETUID, SETGID, CHOWN and DAC_OVERRIDE (--cap-add), or start it with  --user {user}; or set"
-        " SWARM_RUN_AS=none to stay root",
+        "if that user cannot read a file, make the program readable by all users (chmod -R go+rX); otherwise give the container the capabilities SETUID, SETGID, CHOWN and DAC_OVERRIDE (--cap-add), or start it with  --user {user}; or set SWARM_RUN_AS=none to stay root",
     )
     ADDRESS_NOT_OURS: Final = _entry(
         "SWL-313", LocalError, Exit.FAILED,
         "the coordinator cannot listen on {address}, which is not an address of this machine: {detail}",
         "nothing was started",
-        "choose an address that  ip address  shows, or leave out --bind to listen on all addresses",
+        "choose an address that  ip address  shows, or omit --bind to listen on all addresses",
     )
     DISK_SHORT: Final = _entry(
         "SWL-314", LocalError, Exit.FAILED,
@@ -525,16 +516,15 @@ class Code:
     )
     DATA_DIR_UNFIT: Final = _entry(
         "SWL-315", StateError, Exit.FAILED,
-        "{path} is on {system}, where {detail}: a key is not safe there",
+        "a private key cannot be stored safely in {path}: the directory is on {system}, where {detail}",
         _NOTHING_HERE,
-        "choose a directory on a disk of this machine with ext4, xfs or btrfs (--data-dir; for a container mount a"
-        " folder from there)",
+        "use --data-dir to choose a directory on a local ext4, xfs or btrfs disk (for a container, mount a folder from such a disk)",
     )
     PROGRAM_DAMAGED: Final = _entry(
         "SWL-320", LocalError, Exit.FAILED,
-        "{path} is not the program that was signed: {detail}",
+        "{path} failed its signature check: {detail}",
         "the current version keeps running",
-        "take the file and its .sig from the release again, or build them again:  make programs",
+        "download the file and its .sig from the release again, or rebuild them:  make programs",
     )
     UPDATE_REFUSED: Final = _entry(
         "SWL-321", RefusedError, Exit.REFUSED,
@@ -545,8 +535,8 @@ class Code:
     UPDATE_NOT_INSTALLED: Final = _entry(
         "SWL-322", LocalError, Exit.FAILED,
         "version {version} cannot be installed in {path}: {detail}",
-        "the current version keeps running, and nothing is left of the new one",
-        "fix that on the node, then retry the update",
+        "the current version keeps running, and the files of the new version were removed",
+        "fix the problem on the node, then retry the update",
     )
     UPDATE_UNDER_WAY: Final = _entry(
         "SWL-323", LocalError, Exit.FAILED,
@@ -556,23 +546,23 @@ class Code:
     )
     NO_SERVICE_MANAGER: Final = _entry(
         "SWL-330", LocalError, Exit.FAILED,
-        "nothing here can start {program} at boot: {detail}",
+        "cannot set up {program} to start at boot: {detail}",
         _NOTHING_HERE, "{hint}",
     )
     AT_BOOT_IN_CONTAINER: Final = _entry(
         "SWL-331", UsageError, Exit.USAGE,
-        "--at-boot does not work in a container: the restart policy of its engine starts it at boot",
+        "--at-boot does not work in a container; use the container's restart policy instead",
         _NOTHING_HERE, "run the same command without --at-boot, and on the host:  docker update --restart unless-stopped NAME",
     )
     SECOND_BESIDE_IT: Final = _entry(
         "SWL-332", UsageError, Exit.USAGE,
-        "this machine has a {thing} already, {where}, and --at-boot cannot start a second one",
+        "this machine already has a {thing} {where}, and --at-boot cannot start a second one",
         _NOTHING_HERE, "{hint}",
     )
     NOT_INSTALLED: Final = _entry(
         "SWL-333", LocalError, Exit.FAILED,
         "{what} cannot be installed: {detail}",
-        "the partial installation was removed", "free some space there or let this user write there, then run the same command again",
+        "the partial installation was removed", "free some disk space or give this user write access to that path, then run the same command again",
     )
     SERVICE_FAILED: Final = _entry(
         "SWL-334", LocalError, Exit.FAILED,
@@ -586,13 +576,13 @@ class Code:
     )
     SERVICE_OF_ANOTHER: Final = _entry(
         "SWL-336", LocalError, Exit.FAILED,
-        "{path} starts a service of this name, and Swarmlet did not write it",
+        "{path} already defines a service with this name, and Swarmlet did not create that file",
         _NOTHING_HERE, "keep using that service, or stop it, remove the file and run the same command again",
     )
     NOT_REMOVED: Final = _entry(
         "SWL-337", LocalError, Exit.FAILED,
         "{path} cannot be removed: {detail}",
-        "what was removed before stays removed", "fix that, then run the same command again",
+        "files that were already removed are not restored", "fix the problem, then run the same command again",
     )
     OUT_OF_FILES: Final = _entry(
         "SWL-338", LocalError, Exit.FAILED,
@@ -607,23 +597,23 @@ class Code:
     )
     CONFIG: Final = _entry(
         "SWL-401", ConfigError, Exit.USAGE,
-        "{count} setting(s) are wrong:{problems}",
+        "{count} setting(s) are invalid:{problems}",
         NOTHING, "{look}",
     )
     TLS_REQUIRED: Final = _entry(
         "SWL-402", ConfigError, Exit.USAGE,
-        "SWARM_TLS_ENABLED=false works only with a coordinator on this machine and {address} is not on it",
+        "SWARM_TLS_ENABLED=false works only with a coordinator on this machine, but {address} is another machine",
         NOTHING, "leave SWARM_TLS_ENABLED at its default",
     )
     EXTRA_MISSING: Final = _entry(
         "SWL-403", UsageError, Exit.USAGE,
         "{feature} needs the package {package}, which is not installed",
-        NOTHING, "install Swarmlet again with its extra {extra}",
+        NOTHING, "install Swarmlet again with the pip extra {extra}",
     )
     INTERFACE_UNUSABLE: Final = _entry(
         "SWL-404", ConfigError, Exit.USAGE,
         "the network interface {interface} {detail}",
-        NOTHING, "choose another with SWARM_BIND_INTERFACE, or unset it to let the routing table decide",
+        NOTHING, "choose another interface with SWARM_BIND_INTERFACE, or unset it to let the routing table decide",
     )
     FILE_FAULTS: Final = _entry(
         "SWL-405", UsageError, Exit.USAGE,
@@ -638,31 +628,29 @@ class Code:
     NEEDS_LINUX: Final = _entry(
         "SWL-407", UsageError, Exit.USAGE,
         "{feature} needs Linux: {system} cannot be a node or a coordinator yet",
-        NOTHING, "run it on Linux; here stratoswarm works with a cluster on another machine, after  stratoswarm login INVITATION",
+        NOTHING, "run the command on Linux; on this machine you can manage a remote cluster after you run  stratoswarm login INVITATION",
     )
     # ---- 5xx workloads
     NO_NODE_FITS: Final = _entry(
         "SWL-500", WorkError, Exit.NO_NODE_FITS,
-        "no node fits {workload}: {reasons}",
-        "the workload stays pending and starts when a node fits", "{first}stratoswarm inspect {workload}",
+        "no node can run {workload}: {reasons}",
+        "the workload stays pending and starts when a suitable node is available", "{first}stratoswarm inspect {workload}",
     )
     COMMAND_NOT_FOUND: Final = _entry(
         "SWL-501", WorkError, Exit.FAILED,
         "the command {command} does not exist {location}",
         "nothing else was started",
-        "check the path of the command, or give the full one; --source uploads a program from your machine; for a"
-        " process,  --constraint name==NODE  chooses a node that has it",
+        "check the command's path, or use the full path; --source uploads a program from your machine; for a process,  --constraint name==NODE  chooses a node that has the command",
     )
     IMAGE_NOT_FOUND: Final = _entry(
         "SWL-502", WorkError, Exit.FAILED,
         "the image {image} is not on the node and cannot be pulled: {detail}",
         "nothing else was started",
-        "check the image's name, or load it on the node; an image of your machine needs  stratoswarm image push IMAGE,"
-        "  a private registry needs  stratoswarm secret set registry/HOST",
+        "check the image's name, or load the image on the node; for a local image run  stratoswarm image push IMAGE,  for a private registry run  stratoswarm secret set registry/HOST",
     )
     ENGINE_MISSING: Final = _entry(
         "SWL-503", WorkError, Exit.FAILED,
-        "no container engine answers on this node: {detail}",
+        "no container engine is available on this node: {detail}",
         "process workloads still run", "start Docker, and mount /var/run/docker.sock into the agent's container",
     )
     WORKLOAD_NOT_FOUND: Final = _entry(
@@ -672,18 +660,18 @@ class Code:
     )
     NAME_TAKEN: Final = _entry(
         "SWL-505", UsageError, Exit.USAGE,
-        "a workload named {name} exists already",
+        "a workload named {name} already exists",
         NOTHING, "choose another --name, or  stratoswarm stop {name}",
     )
     OVER_LIMIT: Final = _entry(
         "SWL-506", WorkError, Exit.FAILED,
         "{wanted}, and this node allows {limit} ({key})",
-        "the node did not start the workload", "ask for less, or raise {key} on the node",
+        "the node did not start the workload", "lower the workload's request, or raise {key} on the node",
     )
     ENGINE_REFUSED: Final = _entry(
         "SWL-507", WorkError, Exit.FAILED,
         "the container engine refused the workload: {detail}",
-        "nothing else was started", "change the option of the workload that the engine names",
+        "nothing else was started", "change the workload option that the engine's error mentions",
     )
     SPAWN_FAILED: Final = _entry(
         "SWL-508", WorkError, Exit.FAILED,
@@ -698,7 +686,7 @@ class Code:
     COMMAND_FORBIDDEN: Final = _entry(
         "SWL-510", WorkError, Exit.FAILED,
         "the command cannot be run {location}: {detail}",
-        "nothing else was started", "correct that {location}, or in the files that you uploaded, or run another command",
+        "nothing else was started", "fix the problem {location}, or in the files that you uploaded, or run another command",
     )
     WAIT_OVER: Final = _entry(
         "SWL-511", WorkError, Exit.TIMED_OUT,
@@ -713,15 +701,14 @@ class Code:
     OUTPUT_INCOMPLETE: Final = _entry(
         "SWL-584", NotFoundError, Exit.NOT_FOUND,
         "some logs of {workload} are gone: {detail}",
-        "the cluster still knows how the workload ended",
-        "stratoswarm logs {workload}  shows the rest; next time let the cluster keep logs longer, for example with"
-        "  logs: {{keep: 1d}}",
+        "the workload's exit status is still available",
+        "to see the remaining logs, run  stratoswarm logs {workload};  to keep logs longer next time, set for example  logs: {{keep: 1d}}",
     )
     OUTPUT_GONE: Final = _entry(
         "SWL-513", NotFoundError, Exit.NOT_FOUND,
         "the logs of {workload} are gone: the agent on {node} kept them in memory, and has restarted since or needed"
         " the space",
-        "the cluster still knows how the workload ended",
+        "the workload's exit status is still available",
         "stratoswarm inspect {workload};  next time save the logs while the workload runs:  stratoswarm logs -f NAME >"
         " FILE",
     )
@@ -733,11 +720,11 @@ class Code:
     UPDATE_FAILED: Final = _entry(
         "SWL-515", WorkError, Exit.FAILED,
         "version {version} of {workload} failed: {reason}",
-        "{serves}", "{look};  correct the version and deploy it again",
+        "{serves}", "{look};  fix the error and deploy again",
     )
     OVERTAKEN: Final = _entry(
         "SWL-516", WorkError, Exit.FAILED,
-        "somebody else changed {workload} after you: it becomes version {theirs}, yours was {version}",
+        "somebody else changed {workload} after you: their version {theirs} replaces your version {version}",
         "the later change continues", "stratoswarm inspect {workload}",
     )
     UPDATE_PAUSED: Final = _entry(
@@ -753,7 +740,7 @@ class Code:
     PORT_CLOSED: Final = _entry(
         "SWL-519", WorkError, Exit.UNREACHABLE,
         "port {port} of {workload} cannot be reached: {detail}",
-        NOTHING, "{first}stratoswarm logs {workload}, to see whether it listens there",
+        NOTHING, "{first}to check which port the workload listens on, run:  stratoswarm logs {workload}",
     )
     NONE_RUNS: Final = _entry(
         "SWL-520", WorkError, Exit.FAILED,
@@ -762,13 +749,13 @@ class Code:
     )
     CONTENT_MISSING: Final = _entry(
         "SWL-521", WorkError, Exit.FAILED,
-        "the file {digest} cannot be had from the coordinator: {detail}",
-        "nothing was started", "deploy the workload again: that uploads its files",
+        "failed to download the file {digest} from the coordinator: {detail}",
+        "nothing was started", "deploy the workload again to upload its files again",
     )
     CONTENT_DAMAGED: Final = _entry(
         "SWL-522", UsageError, Exit.USAGE,
-        "the file {digest} came damaged: it is {found}",
-        "the file was discarded", "run the same command again; did the file change meanwhile?",
+        "the file {digest} was damaged in transfer: the received data has the checksum {found}",
+        "the file was discarded", "check that the file is not being modified, then run the same command again",
     )
     CONTENT_REFUSED: Final = _entry(
         "SWL-523", WorkError, Exit.FAILED,
@@ -788,7 +775,7 @@ class Code:
     PORT_SHARED: Final = _entry(
         "SWL-533", UsageError, Exit.USAGE,
         "{workload} cannot listen on port {port} of {node}: the cluster itself uses that port to publish the workload",
-        NOTHING, "-p {port}:OTHER  with the program on port OTHER, or  -p {port}:  with it on $SWARM_PORT",
+        NOTHING, "use  -p {port}:OTHER  and let the program listen on port OTHER, or use  -p {port}:  and let it listen on $SWARM_PORT",
     )
     PORT_NOT_OPEN: Final = _entry(
         "SWL-549", WorkError, Exit.FAILED,
@@ -798,19 +785,19 @@ class Code:
     )
     PROXY_NOT_SERVING: Final = _entry(
         "SWL-551", WorkError, Exit.FAILED,
-        "the proxy serves no domain: {detail}",
+        "the proxy is not serving any domain: {detail}",
         "the proxy keeps trying",
-        "fix that, and check again:  stratoswarm domains ls;  see its logs:  stratoswarm logs domains",
+        "fix the problem, and check again:  stratoswarm domains ls;  to see the proxy's logs:  stratoswarm logs domains",
     )
     PORT_ITSELF: Final = _entry(
         "SWL-534", LocalError, Exit.FAILED,
-        "port {port} is in use by {workload} itself, which runs on this machine and can be reached there",
-        NOTHING, "for another port  stratoswarm port-forward {workload} :{port}",
+        "port {port} is in use by {workload} itself, which runs on this machine, so you can connect to that port directly",
+        NOTHING, "to forward from another local port, run  stratoswarm port-forward {workload} :{port}",
     )
     PORT_NOT_LENT: Final = _entry(
         "SWL-550", WorkError, Exit.FAILED,
         "the owner of the node {node} does not let containers open its port {port}",
-        "nothing was started", "add {port} to SWARM_HOST_PORTS there, or  publish: {port}  at the coordinator",
+        "nothing was started", "add {port} to SWARM_HOST_PORTS on that node, or use  publish: {port}  to open the port on the coordinator",
     )
     PRIVILEGED_NOT_ALLOWED: Final = _entry(
         "SWL-552", WorkError, Exit.FAILED,
@@ -819,7 +806,7 @@ class Code:
     )
     NEW_PRIVILEGES: Final = _entry(
         "SWL-553", RefusedError, Exit.REFUSED,
-        "{workload} asks for access to its host that it has not been granted yet: {privileges}",
+        "{workload} requests access to its host that has not been granted yet: {privileges}",
         "nothing was changed", "if you trust it with the whole node, deploy it again with --privileged",
     )
     PRIVILEGED_APP: Final = _entry(
@@ -829,21 +816,20 @@ class Code:
     )
     GPU_UNAVAILABLE: Final = _entry(
         "SWL-560", WorkError, Exit.FAILED,
-        "the node {node} cannot give the workload the GPUs that it asks for: {detail}",
-        "nothing was started", "fix that on {node};  swarmlet profile-hardware  there shows its GPUs",
+        "the node {node} cannot provide the GPUs that the workload requests: {detail}",
+        "nothing was started", "fix the problem on {node}; to list the node's GPUs, run  swarmlet profile-hardware  there",
     )
     GPU_TOOLKIT_MISSING: Final = _entry(
         "SWL-561", WorkError, Exit.FAILED,
-        "the container engine of the node {node} lacks what NVIDIA's GPUs need",
+        "the container engine of the node {node} is not set up for NVIDIA GPUs",
         "nothing was started",
-        "install NVIDIA's container toolkit there; then for Docker  nvidia-ctk runtime configure  and restart it, "
-        "for Podman  nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml",
+        "install the NVIDIA Container Toolkit on that node; then for Docker run  nvidia-ctk runtime configure  and restart Docker, for Podman run  nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml",
     )
     DISK_NOEXEC: Final = _entry(
         "SWL-548", WorkError, Exit.FAILED,
-        "the node {node} cannot run programs that work brings: its data directory is mounted noexec",
+        "the node {node} cannot run uploaded programs: its data directory is mounted noexec",
         "nothing was started",
-        "on {node}: mount it without noexec, or set SWARM_DATA_DIR; in a systemd unit name it in ExecPaths=",
+        "on {node}: mount the data directory without noexec, or set SWARM_DATA_DIR; in a systemd unit, add the directory to ExecPaths=",
     )
     DEVICE_MISSING: Final = _entry(
         "SWL-555", WorkError, Exit.FAILED,
@@ -853,7 +839,7 @@ class Code:
     PACKAGES_MISSING: Final = _entry(
         "SWL-531", WorkError, Exit.FAILED,
         "the workload was uploaded without Python packages for {interpreter}",
-        "nothing was started", "deploy the workload again: that uploads packages for every interpreter that nodes have now",
+        "nothing was started", "deploy the workload again to upload packages for every Python version that the nodes have now",
     )
     WHEEL_DAMAGED: Final = _entry(
         "SWL-532", WorkError, Exit.FAILED,
@@ -879,18 +865,18 @@ class Code:
     )
     OUTPUT_NOT_KEPT: Final = _entry(
         "SWL-562", WorkError, Exit.FAILED,
-        "{path} is not among the kept outputs of {workload}: {detail}",
-        "none of it was copied", "{hint}",
+        "{path} is not among the saved outputs of {workload}: {detail}",
+        "nothing from that path was copied", "{hint}",
     )
     OUTPUTS_GONE: Final = _entry(
         "SWL-563", NotFoundError, Exit.NOT_FOUND,
         "the outputs of {workload} are gone: {detail}",
-        "the cluster still knows how the task ended", "{hint}",
+        "the task's exit status is still available", "{hint}",
     )
     OUTPUTS_AWAY: Final = _entry(
         "SWL-564", WorkError, Exit.UNREACHABLE,
         "the outputs of {workload} are on the node {node}, which cannot send them now: {detail}",
-        "the node keeps them until {until}", "stratoswarm nodes inspect {node};  copy them when it is back",
+        "the node keeps the outputs until {until}", "copy the outputs when the node is back online; to check the node:  stratoswarm nodes inspect {node}",
     )
     NO_NODE_FOR_APPLICATION: Final = _entry(
         "SWL-528", WorkError, Exit.NO_NODE_FITS,
@@ -904,13 +890,13 @@ class Code:
     )
     IMAGES_LATE: Final = _entry(
         "SWL-545", UnreachableError, Exit.TIMED_OUT,
-        "the images are still being fetched after {seconds} s",
+        "the images are still being pulled after {seconds} s",
         NOTHING, "deploy again with a longer --timeout, or without one",
     )
     NO_LOCAL_IMAGE: Final = _entry(
         "SWL-535", NotFoundError, Exit.NOT_FOUND,
         "the container engine at {path} has no image {image}",
-        NOTHING, "docker images  lists those that it has;  docker build -t {image} .  makes one",
+        NOTHING, "to list local images, run  docker images;  to build this image, run:  docker build -t {image} .",
     )
     IMAGE_UNKNOWN: Final = _entry(
         "SWL-536", NotFoundError, Exit.NOT_FOUND,
@@ -920,7 +906,7 @@ class Code:
     IMAGE_IN_USE: Final = _entry(
         "SWL-537", UsageError, Exit.USAGE,
         "the image {name} is needed by {users}",
-        NOTHING, "stratoswarm stop {user},  then remove it",
+        NOTHING, "run  stratoswarm stop {user},  then remove the image",
     )
     EXPORT_FAILED: Final = _entry(
         "SWL-538", WorkError, Exit.FAILED,
@@ -940,21 +926,21 @@ class Code:
     SECRET_IN_USE: Final = _entry(
         "SWL-541", UsageError, Exit.USAGE,
         "the secret {name} is needed by {users}",
-        NOTHING, "stratoswarm stop {user},  then remove it",
+        NOTHING, "run  stratoswarm stop {user},  then remove the secret",
     )
     OBJECT_CHANGED: Final = _entry(
         "SWL-546", UsageError, Exit.USAGE,
         "{name} was changed by somebody else since it was read",
-        NOTHING, "read it again, and make the change once more",
+        NOTHING, "fetch the current version, and make the change again",
     )
     TOO_MANY_OBJECTS: Final = _entry(
         "SWL-547", UsageError, Exit.USAGE,
         "the cluster stores at most {count} Kubernetes objects, with {size} in total",
-        NOTHING, "kubectl get configmaps --all-namespaces,  then delete those that nothing needs",
+        NOTHING, "list objects with  kubectl get configmaps --all-namespaces,  then delete the unused ones",
     )
     SECRET_UNGIVEN: Final = _entry(
         "SWL-542", WorkError, Exit.FAILED,
-        "the node {node} cannot give the workload the secret {name}: {detail}",
+        "the node {node} cannot pass the secret {name} to the workload: {detail}",
         "nothing was started", "{hint}",
     )
     PLACE_UNSEEN: Final = _entry(
@@ -965,43 +951,43 @@ class Code:
     SECRET_UNSENT: Final = _entry(
         "SWL-544", WorkError, Exit.FAILED,
         "the secret {name} is not on the node yet: {detail}",
-        "the node requests it again", "stratoswarm secret ls",
+        "the node requests the secret again", "stratoswarm secret ls",
     )
     TRANSFER_INTERRUPTED: Final = _entry(
         "SWL-570", UnreachableError, Exit.UNREACHABLE,
         "the connection was lost while copying volumes",
-        "no data was changed, and what has arrived is kept", "run the same command again to resume",
+        "no data was changed, and the data copied so far is kept", "run the same command again to resume",
     )
     NO_ROOM_FOR_COPY: Final = _entry(
         "SWL-571", LocalError, Exit.FAILED,
         "{path} does not have enough space for the copy: {detail}",
-        "no data was changed", "free some space there, or choose another place",
+        "no data was changed", "free some space on that disk, or choose another destination",
     )
     COPY_UNDER_WAY: Final = _entry(
         "SWL-572", WorkError, Exit.FAILED,
         "{detail}",
-        NOTHING, "try again when that has finished",
+        NOTHING, "try again when that operation has finished",
     )
     VOLUME_BACKUP_DAMAGED: Final = _entry(
         "SWL-573", UsageError, Exit.USAGE,
         "{path} cannot be restored: {detail}",
-        NOTHING, "restore another file that  stratoswarm volume backup  wrote",
+        NOTHING, "restore another backup file that  stratoswarm volume backup  created",
     )
     VOLUME_BACKUP_TOO_NEW: Final = _entry(
         "SWL-574", UsageError, Exit.USAGE,
-        "a newer version wrote {path}, in format {found}; this one reads formats up to {known}",
-        NOTHING, "update stratoswarm, then restore it",
+        "{path} was created by a newer version, in format {found}; this version reads formats up to {known}",
+        NOTHING, "update stratoswarm, then restore the backup",
     )
     BACKUP_COMMAND_FAILED: Final = _entry(
         "SWL-575", WorkError, Exit.FAILED,
-        "{command}, which runs before the backup, {detail}",
-        "no backup was written, and earlier ones stay",
+        "the pre-backup command {command} {detail}",
+        "no backup was written, and earlier backups are kept",
         "correct  x-backup: command  in the Compose file, or  backup: command  in the deploy file, and deploy it again",
     )
     TRANSFER_FAILED: Final = _entry(
         "SWL-576", WorkError, Exit.FAILED,
         "the volumes cannot be copied: {detail}",
-        "no data was changed, and no volume is partly written", "fix that, and run the same command again",
+        "no data was changed, and no volume is partly written", "fix the problem, and run the same command again",
     )
     RESTORE_OVER_DATA: Final = _entry(
         "SWL-577", UsageError, Exit.USAGE,
@@ -1011,13 +997,13 @@ class Code:
     DATA_MOVE_FAILED: Final = _entry(
         "SWL-578", WorkError, Exit.FAILED,
         "{name} did not move to {node}: {reason}",
-        "{state}", "fix that, and run the same command again",
+        "{state}", "fix the problem, and run the same command again",
     )
     RESTORE_UNFINISHED: Final = _entry(
         "SWL-581", WorkError, Exit.FAILED,
-        "{name} is not finished: {detail}",
-        "the volumes on {nodes} are restored, and what was deployed before runs with them",
-        "fix that, and run the same command again with  --replace",
+        "{name} did not finish: {detail}",
+        "the volumes on {nodes} are restored, and the previously deployed version runs with them",
+        "fix the problem, and run the same command again with  --replace",
     )
     RESTORE_UNCERTAIN: Final = _entry(
         "SWL-556", UnreachableError, Exit.UNREACHABLE,
@@ -1044,11 +1030,11 @@ class Code:
     OFFSITE_FAILED: Final = _entry(
         "SWL-566", WorkError, Exit.FAILED,
         "{detail}",
-        "the copies that are off site are unharmed", "{hint}",
+        "existing off-site copies are not affected", "{hint}",
     )
     UPDATE_WAITS: Final = _entry(
         "SWL-588", WorkError, Exit.NO_NODE_FITS,
-        "version {version} of {workload} waits: {reason}",
+        "version {version} of {workload} is waiting: {reason}",
         "{serves}, and the update continues automatically when it can",
         "{first}deploy another version;  or  stratoswarm rollback {workload}  cancels this update",
     )
@@ -1056,7 +1042,7 @@ class Code:
         "SWL-589", WorkError, Exit.FAILED,
         "the volume {volume} is not on {node} any more ({last})",
         "the replica waits, so that it does not start without its data",
-        "stratoswarm volume restore FILE  restores a backup;  stratoswarm volume rm {volume}  lets it start empty",
+        "to restore a backup, run  stratoswarm volume restore FILE;  to start with an empty volume, run:  stratoswarm volume rm {volume}",
     )
     TRANSFER_TIMEOUT: Final = _entry(
         "SWL-579", WorkError, Exit.TIMED_OUT,
@@ -1066,27 +1052,26 @@ class Code:
     COMPOSE_ENGINE_FAILED: Final = _entry(
         "SWL-580", LocalError, Exit.FAILED,
         "the project cannot be adopted from the container engine at {path}: {detail}",
-        "its data is unchanged", "run this as a user who may use Docker;  DOCKER_HOST=unix://PATH  names another socket",
+        "its data is unchanged", "run the command as a user with access to Docker; to use another socket, set  DOCKER_HOST=unix://PATH",
     )
     COPY_NOT_EXACT: Final = _entry(
         "SWL-586", WorkError, Exit.FAILED,
-        "the target node cannot store everything, so the copy would lack {losses}",
+        "the target node cannot store an exact copy; the copy would lose {losses}",
         "the original is unchanged",
         "remove those items if you do not need them, or choose another node; to move the data without them, use  stratoswarm volume backup  and then  volume restore --to NODE --replace",
     )
     IMAGE_DIFFERS: Final = _entry(
         "SWL-587", WorkError, Exit.FAILED,
-        "{node} cannot get the image that {name} runs as {image}: {detail}",
+        "{node} cannot get the exact image that {name} is running ({image}): {detail}",
         "the workload keeps running, with its data",
         "on {source}, use  docker tag  to point {image} at the running container's image; then  stratoswarm image push"
         " {image} , deploy again, and move it",
     )
     COMPOSE_IMAGE_MOVED: Final = _entry(
         "SWL-583", LocalError, Exit.FAILED,
-        "the service {name} ran with a different image than {image} now points to, and the cluster cannot pull the"
-        " earlier one",
+        "the service {name} was running an older image than {image} now points to, and the cluster cannot pull that older image",
         "the project and its data are unchanged",
-        "docker compose up -d  updates the project to the current image; adopt the project when that works",
+        "run  docker compose up -d  to update the project to the current image; if the project still works, adopt it",
     )
     DASK_NOT_STARTED: Final = _entry(
         "SWL-568", WorkError, Exit.FAILED,
@@ -1106,7 +1091,7 @@ class Code:
     VOLUME_IN_USE: Final = _entry(
         "SWL-592", UsageError, Exit.USAGE,
         "replica {replica} of {workload} uses the volume {name}",
-        NOTHING, "stratoswarm stop {workload},  then remove it",
+        NOTHING, "run  stratoswarm stop {workload},  then remove the volume",
     )
     VOLUME_LEFT_BEHIND: Final = _entry(
         "SWL-593", UsageError, Exit.USAGE,
@@ -1123,7 +1108,7 @@ class Code:
     FUNCTION_LATE: Final = _entry(
         "SWL-569", WorkError, Exit.TIMED_OUT,
         "{subject} has not returned on {node} within {seconds} s",
-        "the call was stopped, and may have done a part of its work", "give it a longer  timeout=",
+        "the call was stopped, and may have done part of its work", "call it with a longer  timeout=",
     )
     NOT_SENT: Final = _entry(
         "SWL-595", UsageError, Exit.USAGE,
@@ -1132,8 +1117,8 @@ class Code:
     )
     WORKER_LOST: Final = _entry(
         "SWL-596", WorkError, Exit.FAILED,
-        "{subject} lost its worker {times}, last on {node}: {detail}",
-        "the call is not tried again, and may have done a part of its work", "{hint}",
+        "the worker that ran {subject} was lost {times}, most recently on {node}: {detail}",
+        "the call is not retried, and may have done part of its work", "{hint}",
     )
     RESULT_NOT_SENT: Final = _entry(
         "SWL-597", WorkError, Exit.FAILED,
@@ -1143,11 +1128,11 @@ class Code:
     FUNCTION_FAILED: Final = _entry(
         "SWL-598", WorkError, Exit.FAILED,
         "{subject} raised {kind} on {node}: {detail}",
-        "the call is not tried again", "read the traceback above; that exception cannot be rebuilt in this program",
+        "the call is not retried", "see the traceback above; the original exception cannot be recreated in this program",
     )
     NO_WORKER: Final = _entry(
         "SWL-599", WorkError, Exit.FAILED,
-        "no worker runs{where}: {detail}",
+        "no worker is running{where}: {detail}",
         "results that have arrived stay valid", "{hint}",
     )
     # ---- 6xx coordinator and store
@@ -1170,10 +1155,9 @@ class Code:
     )
     CA_KEY_MISSING: Final = _entry(
         "SWL-603", StateError, Exit.FAILED,
-        "the key that opens the certificate authority is missing or wrong: {path}",
+        "the key that decrypts the certificate authority is missing or wrong: {path}",
         "the coordinator did not start and changed nothing",
-        "copy the key file back from where you keep it, or restore a backup, which has all keys:"
-        "  stratoswarm cluster restore BACKUP",
+        "put your copy of the key file back, or restore a backup, which contains all keys:  stratoswarm cluster restore BACKUP",
     )
     TOKEN_NOT_FOUND: Final = _entry(
         "SWL-604", NotFoundError, Exit.NOT_FOUND,
@@ -1187,22 +1171,22 @@ class Code:
     )
     AMBIGUOUS: Final = _entry(
         "SWL-606", UsageError, Exit.USAGE,
-        "{name} could be any of {matches}",
-        NOTHING, "give more of the id, or the full name",
+        "{name} is ambiguous: it matches {matches}",
+        NOTHING, "use more characters of the id, or the full name",
     )
     TOKEN_TOO_LONG_LIVED: Final = _entry(
         "SWL-607", UsageError, Exit.USAGE,
-        "a token that is valid for {asked} is a risk; without --force the limit is 7d",
+        "a token that is valid for {asked} is a security risk; without --force the limit is 7d",
         NOTHING, "choose a shorter --expires, or add --force",
     )
     REQUEST_REFUSED: Final = _entry(
         "SWL-608", UsageError, Exit.USAGE,
-        "the coordinator cannot take this request: {detail}",
+        "the coordinator rejected the request: {detail}",
         NOTHING, "{hint}",
     )
     STORE_NEWER: Final = _entry(
         "SWL-609", StateError, Exit.FAILED,
-        "the cluster database {path} was written by a newer version (schema {theirs}, this one knows {ours})",
+        "the cluster database {path} was written by a newer version (schema {theirs}; this version supports {ours})",
         "the coordinator did not start and did not change the file", "start the newer version again",
     )
     KEY_PERMISSIONS: Final = _entry(
@@ -1213,7 +1197,7 @@ class Code:
     KEY_DAMAGED: Final = _entry(
         "SWL-611", StateError, Exit.FAILED,
         "the key file {path} is damaged: {detail}",
-        "the coordinator did not start and changed nothing", "copy the file back from where you keep it",
+        "the coordinator did not start and changed nothing", "put your copy of the key file back",
     )
     KEY_UNREADABLE: Final = _entry(
         "SWL-612", StateError, Exit.FAILED,
@@ -1222,44 +1206,42 @@ class Code:
     )
     CA_EXPIRED: Final = _entry(
         "SWL-613", StateError, Exit.FAILED,
-        "the certificate authority cannot sign: its intermediate certificate expired on {at}",
+        "the certificate authority cannot sign certificates: its intermediate certificate expired on {at}",
         "workloads on the nodes keep running",
-        "set this machine's clock if it is wrong; else copy the root key {path} back and restart the coordinator, which"
-        " makes a new certificate with it",
+        "if this machine's clock is wrong, set it; otherwise put the root key {path} back and restart the coordinator, which then creates a new certificate",
     )
     CLOCK_UNSET: Final = _entry(
         "SWL-614", StateError, Exit.FAILED,
-        "this machine's clock says {at}; certificates that a cluster gets now would expire as soon as the clock is right",
+        "this machine's clock is set to {at}; certificates created now would expire as soon as the clock is corrected",
         NOTHING, "set the clock (timedatectl set-ntp true), then run the same command again",
     )
     DATABASE_MISSING: Final = _entry(
         "SWL-615", StateError, Exit.FAILED,
-        "the database {path}/{database} is missing, but the keys of its cluster are there",
-        "the coordinator did not start a new cluster with them",
-        "mv {path} {path}.old  and  stratoswarm cluster restore BACKUP; without a backup  stratoswarm up  starts a new"
-        " cluster, which every device has to join again",
+        "the database {path}/{database} is missing, but the cluster's keys still exist",
+        "the coordinator did not start a new cluster with those keys",
+        "run  mv {path} {path}.old  and  stratoswarm cluster restore BACKUP;  without a backup,  stratoswarm up  starts a new cluster, which every device must join again",
     )
     NODE_UNASKED: Final = _entry(
         "SWL-616", StateError, Exit.UNREACHABLE,
-        "the coordinator cannot ask the node {node}: {detail}",
+        "the coordinator cannot query the node {node}: {detail}",
         "nothing was changed", "stratoswarm nodes inspect {node}",
     )
     EVENT_UNTOLD: Final = _entry(
         "SWL-617", StateError, Exit.FAILED,
         "the coordinator did not send the event: {detail}",
-        "no node received it", "shorten it, or start the coordinator with  STRATOSWARM_GOSSIP_MS=1000",
+        "no node received it", "shorten the event, or start the coordinator with  STRATOSWARM_GOSSIP_MS=1000",
     )
     PAIRING_NOT_FOUND: Final = _entry(
         "SWL-618", NotFoundError, Exit.NOT_FOUND,
-        "no device with the code or id {name} waits for approval",
+        "no device with the code or id {name} is waiting for approval",
         NOTHING,
-        "compare it with the code that the device shows;  stratoswarm nodes pending  lists the devices that wait",
+        "check the code that the device shows; to list the waiting devices, run:  stratoswarm nodes pending",
     )
     CLOCK_AHEAD: Final = _entry(
         "SWL-619", StateError, Exit.FAILED,
-        "this machine's clock says {at}, {ahead} later than the last record of this cluster",
-        "the coordinator signed and deleted nothing by that clock",
-        "set the clock (timedatectl set-ntp true); if it is right, run  stratoswarm down  and then, one time,  stratoswarm up --accept-clock",
+        "this machine's clock is set to {at}, which is {ahead} later than the cluster's last recorded activity",
+        "the coordinator did not sign or delete anything based on that time",
+        "set the clock (timedatectl set-ntp true); if the clock is right, run  stratoswarm down  and then start once with  stratoswarm up --accept-clock",
     )
     BACKUP_UNUSABLE: Final = _entry(
         "SWL-620", StateError, Exit.FAILED,
@@ -1269,31 +1251,29 @@ class Code:
     BACKUP_PASSPHRASE: Final = _entry(
         "SWL-621", StateError, Exit.REFUSED,
         "the passphrase does not decrypt the keys in {path}",
-        NOTHING, "run the same command with the passphrase that you gave when you made the backup",
+        NOTHING, "run the same command with the passphrase that was used to create the backup",
     )
     BACKUP_UNWRITTEN: Final = _entry(
         "SWL-622", StateError, Exit.FAILED,
         "the backup {path} was not written: {detail}",
-        "the cluster continues, and {kept}", "{hint}",
+        "the cluster keeps running, and {kept}", "{hint}",
     )
     RESTORE_OCCUPIED: Final = _entry(
         "SWL-623", StateError, Exit.FAILED,
-        "the backup is not restored into {path}: {detail}",
+        "cannot restore the backup into {path}: {detail}",
         NOTHING, "{hint}",
     )
     RESTORED_ELSEWHERE: Final = _entry(
         "SWL-624", RefusedError, Exit.REFUSED,
-        "this cluster was restored elsewhere, on {machine} at {at}, and its nodes have moved there",
+        "this cluster was restored on {machine} at {at}, and its nodes now use that machine",
         "this coordinator no longer manages the cluster, and {path} still has its data and all keys",
-        "use the cluster on {machine}; here run  stratoswarm down  and delete what is in {path}, except the directory"
-        " named node; to continue here instead, stop the coordinator on {machine} and run  stratoswarm cluster recover",
+        "use the cluster on {machine}; on this machine run  stratoswarm down  and delete everything in {path} except the directory named node; to use this machine instead, stop the coordinator on {machine} and run  stratoswarm cluster recover",
     )
     RESTORE_BESIDE_LIVING: Final = _entry(
         "SWL-625", RefusedError, Exit.REFUSED,
-        "the cluster of this backup still runs at {address}, and a restored copy would shut it down",
+        "the cluster in this backup is still running at {address}, and a restored copy would shut it down",
         NOTHING,
-        "to test the backup, add  --trial; to move the cluster, run  stratoswarm down  on its coordinators first, or"
-        " add  --force  and stop them before you start this one",
+        "to test the backup, add  --trial; to move the cluster, first run  stratoswarm down  on its coordinators, or add  --force  and stop the old coordinators before you start the restored cluster",
     )
     TRIAL_STAYS_ALONE: Final = _entry(
         "SWL-626", RefusedError, Exit.REFUSED,
@@ -1302,72 +1282,69 @@ class Code:
     )
     NOT_STARTED_BY_UP: Final = _entry(
         "SWL-627", LocalError, Exit.UNREACHABLE,
-        "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  stops only what  up"
-        "  started",
-        "the coordinator keeps running", "press Ctrl-C where it runs, or  kill {pid}",
+        "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  only stops a cluster that was started with  up",
+        "the coordinator keeps running", "press Ctrl-C in the coordinator's terminal, or run  kill {pid}",
     )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
         "SWL-700", UnreachableError, Exit.UNREACHABLE,
-        "no coordinator answers on {path}: {detail}",
+        "cannot connect to a coordinator at {path}: {detail}",
         NOTHING, "{first}stratoswarm up, or  stratoswarm cluster start",
     )
     FORBIDDEN: Final = _entry(
         "SWL-701", RefusedError, Exit.REFUSED,
-        "user {user} may not do this; the role {role} is needed",
-        NOTHING, "run it as the user that runs the coordinator, or as root",
+        "permission denied: user {user} does not have the role {role}",
+        NOTHING, "run the command as the user that runs the coordinator, or as root",
     )
     COORDINATOR_LOST: Final = _entry(
         "SWL-702", UnreachableError, Exit.UNREACHABLE,
         "the coordinator on {path} disconnected before it answered: {detail}",
-        "the change may or may not have been made", "when it answers again, check the result first: {look}",
+        "the change may or may not have been made", "when the coordinator is back, check the result before you retry: {look}",
     )
     COORDINATOR_AWAY: Final = _entry(
         "SWL-703", UnreachableError, Exit.UNREACHABLE,
         "the coordinator on {path} disconnected and did not come back in {seconds} s: {detail}",
-        "workloads that it had accepted keep running",
-        "on its machine run  stratoswarm up;  check what is done already (stratoswarm ps), then run the same command"
-        " for the rest",
+        "workloads that the coordinator had accepted keep running",
+        "on its machine run  stratoswarm up;  check what was already done (stratoswarm ps), then run the same command again to finish",
     )
     NO_SESSION: Final = _entry(
         "SWL-704", RefusedError, Exit.REFUSED,
         "this dashboard session has expired, or its link was already used",
-        NOTHING, "press Enter where  stratoswarm ui  runs, or run it again, and open the new address",
+        NOTHING, "press Enter in the terminal where  stratoswarm ui  is running, or run that command again, and open the new link",
     )
     UNKNOWN_TOKEN: Final = _entry(
         "SWL-705", RefusedError, Exit.REFUSED,
-        "authentication failed: the token is missing, expired, revoked, or another cluster's",
+        "authentication failed: the token is missing, expired, revoked, or from another cluster",
         NOTHING,
         "ask an administrator of the cluster for an invitation (stratoswarm users invite NAME), then run  stratoswarm"
         " login INVITATION",
     )
     NOT_GRANTED: Final = _entry(
         "SWL-706", RefusedError, Exit.REFUSED,
-        "{user} has the role {role}, and this needs {needed}",
-        NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {command}",
+        "{user} has the role {role}, but this action requires {needed}",
+        NOTHING, "ask an administrator of the cluster to run:  stratoswarm users grant {command}",
     )
     USER_NOT_FOUND: Final = _entry(
         "SWL-707", NotFoundError, Exit.NOT_FOUND,
-        "no user, robot or token is called {name}",
+        "there is no user, robot account or token named {name}",
         NOTHING, "stratoswarm users ls",
     )
     USER_EXISTS: Final = _entry(
         "SWL-708", UsageError, Exit.USAGE,
-        "{name} has the role {role} already",
-        NOTHING, "stratoswarm users grant {name} ROLE  changes it",
+        "{name} already has the role {role}",
+        NOTHING, "to change the role, run:  stratoswarm users grant {name} ROLE",
     )
     API_OFF: Final = _entry(
         "SWL-709", UsageError, Exit.USAGE,
         "remote access to the cluster is turned off",
         NOTHING,
-        "stratoswarm cluster api on  opens port 7947; then invite again",
+        "run  stratoswarm cluster api on  to open port 7947, then create the invitation again",
     )
     INVITATION_OVER: Final = _entry(
         "SWL-710", RefusedError, Exit.REFUSED,
         "the cluster refused this invitation: it was already used, or it is more than an hour old",
         NOTHING,
-        "ask for another one:  stratoswarm users invite NAME,  for a browser  stratoswarm ui --link,  for a coordinator"
-        "  stratoswarm cluster members add",
+        "ask an administrator for a new invitation:  stratoswarm users invite NAME,  for a browser  stratoswarm ui --link,  for a coordinator  stratoswarm cluster members add",
     )
     CONTEXT_UNUSABLE: Final = _entry(
         "SWL-711", LocalError, Exit.FAILED,
@@ -1377,38 +1354,38 @@ class Code:
     OTHER_AUTHORITY: Final = _entry(
         "SWL-712", RefusedError, Exit.REFUSED,
         "{address} could not be verified as the expected cluster: {detail}",
-        "no code and no token was sent", "check the address, and ask an administrator for a new invitation",
+        "your invitation or token was not sent", "check the address, and ask an administrator for a new invitation",
     )
     TOO_MANY_TOKENS: Final = _entry(
         "SWL-713", RefusedError, Exit.REFUSED,
-        "too many wrong tokens came from {seen}",
+        "too many requests with invalid tokens came from {seen}",
         NOTHING, "wait {seconds} s, then try again with a valid token",
     )
     SIGNED_IN_UNKNOWN: Final = _entry(
         "SWL-714", RefusedError, Exit.REFUSED,
-        "you have signed in as {name}, and the cluster knows no user with that name",
+        "you are signed in as {name}, but the cluster has no user with that name",
         NOTHING, "an administrator of the cluster can let you in:  stratoswarm users invite {name} --role viewer",
     )
     OUTSIDE_THE_SCOPE: Final = _entry(
         "SWL-716", RefusedError, Exit.REFUSED,
         "{user} is restricted to nodes with the label {scope}, and {action} needs access to the whole cluster",
-        NOTHING, "an administrator of the cluster can change that:  stratoswarm users grant {user} ROLE --on all",
+        NOTHING, "ask an administrator of the cluster to run:  stratoswarm users grant {user} ROLE --on all",
     )
     LABEL_OF_A_SCOPE: Final = _entry(
         "SWL-717", RefusedError, Exit.REFUSED,
-        "the label {label} says who may use a node, so only administrators change it",
-        NOTHING, "ask an administrator of the cluster to do it",
+        "the label {label} controls who may use a node, so only administrators can change it",
+        NOTHING, "ask an administrator of the cluster to change the label",
     )
     TOO_MANY_WATCHES: Final = _entry(
         "SWL-718", RefusedError, Exit.REFUSED,
-        "{who} {most} watches open, which is the limit",
+        "{who} {most} live streams (watches) open, which is the limit",
         NOTHING, "stop a program that watches or follows logs, or close a dashboard tab; then try again",
     )
     KEEPS_SEALED_VALUES: Final = _entry(
         "SWL-719", RefusedError, Exit.REFUSED,
-        "{name} has encrypted variables, and a change of {part} could show their values to {user}, who may not exec",
+        "{name} has encrypted variables, and changing {part} could reveal their values to {user}, who has no exec permission",
         NOTHING,
-        "apply or deploy its file with all values, or ask an administrator for  stratoswarm users grant {user} operator --exec",
+        "apply or deploy the workload's file with all values, or ask an administrator to run  stratoswarm users grant {user} operator --exec",
     )
     COORDINATOR_NAME_TAKEN: Final = _entry(
         "SWL-720", WorkError, Exit.FAILED,
@@ -1433,52 +1410,49 @@ class Code:
     )
     COORDINATOR_LEADS: Final = _entry(
         "SWL-724", WorkError, Exit.FAILED,
-        "{name} is the cluster's leader now, and cannot be removed meanwhile",
-        NOTHING, "stratoswarm cluster members handover  changes the leader; then run the same command again",
+        "cannot remove {name} while it is the cluster's leader",
+        NOTHING, "run  stratoswarm cluster members handover  to change the leader, then run the same command again",
     )
     NO_OTHER_COORDINATORS: Final = _entry(
         "SWL-725", WorkError, Exit.FAILED,
-        "this cluster has one coordinator",
+        "this cluster has only one coordinator",
         NOTHING, "to add another: stratoswarm cluster members add",
     )
     OTHER_COORDINATOR_AWAY: Final = _entry(
         "SWL-726", UnreachableError, Exit.UNREACHABLE,
-        "the coordinator {name} does not answer: {detail}",
-        NOTHING, "stratoswarm cluster members  shows which coordinators answer",
+        "the coordinator {name} is not responding: {detail}",
+        NOTHING, "to see which coordinators are online, run:  stratoswarm cluster members",
     )
     FEW_COORDINATORS: Final = _entry(
         "SWL-727", UnreachableError, Exit.UNREACHABLE,
         "the files for this change did not reach a majority of coordinators: {detail}",
-        NOTHING, "stratoswarm cluster members  shows which coordinators answer; then run the same command again",
+        NOTHING, "check which coordinators are online with  stratoswarm cluster members,  then run the same command again",
     )
     COORDINATOR_REMOVED: Final = _entry(
         "SWL-728", RefusedError, Exit.REFUSED,
         "this coordinator was removed from the cluster",
-        "the cluster continues without it, and {path} still has a copy of everything and all keys",
-        "use the cluster on another coordinator; here run  stratoswarm down  and delete what is in {path}, except the"
-        " directory named node: with that this machine stays a node; to make it a coordinator again: stratoswarm"
-        " cluster members add  on another one",
+        "the cluster keeps running without this coordinator, and {path} still has a copy of all data and keys",
+        "use another coordinator; on this machine run  stratoswarm down  and delete everything in {path} except the directory named node, so that the machine stays a node; to make it a coordinator again, run  stratoswarm cluster members add  on another coordinator",
     )
     COORDINATOR_BEHIND: Final = _entry(
         "SWL-729", WorkError, Exit.FAILED,
-        "{who} does not answer, or has not caught up with the leader",
-        NOTHING, "stratoswarm cluster members  shows which coordinator is behind; then run the same command again",
+        "{who} is not responding, or has not caught up with the leader",
+        NOTHING, "check which coordinator is behind with  stratoswarm cluster members,  then run the same command again",
     )
     LEADER_CHANGED: Final = _entry(
         "SWL-730", UnreachableError, Exit.UNREACHABLE,
-        "this coordinator lost its leadership before the others had confirmed the change",
+        "this coordinator lost its leadership before the other coordinators confirmed the change",
         "the change may or may not have been recorded", "run the same command again, or check first: stratoswarm audit",
     )
     JOIN_OCCUPIED: Final = _entry(
         "SWL-731", UsageError, Exit.USAGE,
-        "there is a cluster in {path}, so this machine cannot be a coordinator of another one",
-        NOTHING, "choose another  --data-dir,  or move away what is in {path}, except the directory named node, and run the same"
-        " command again",
+        "there is already a cluster in {path}, so this machine cannot become a coordinator of another cluster",
+        NOTHING, "choose another  --data-dir,  or move everything in {path} away except the directory named node, and run the same command again",
     )
     LOG_DAMAGED: Final = _entry(
         "SWL-732", StateError, Exit.FAILED,
         "this coordinator's copy of the replicated log in {path} is damaged: {detail}",
-        "it did not start and changed nothing; the other coordinators continue",
+        "this coordinator did not start and changed nothing; the other coordinators keep running",
         "move {path} away, then on another coordinator run  stratoswarm cluster members remove NAME  and"
         "  stratoswarm cluster members add",
     )
@@ -1489,31 +1463,30 @@ class Code:
     )
     FILES_ON_THEIR_WAY: Final = _entry(
         "SWL-734", UnreachableError, Exit.UNREACHABLE,
-        "other coordinators are still fetching the files that this change needs",
+        "other coordinators are still downloading the files that this change needs",
         NOTHING, "run the same command again; the downloads continue meanwhile",
     )
     NODE_CANNOT_VOTE: Final = _entry(
         "SWL-735", WorkError, Exit.FAILED,
-        "{name} cannot vote: {detail}",
-        NOTHING, "choose another node, or run the same command again when that has changed: stratoswarm nodes ls",
+        "{name} cannot vote in the election of the leading coordinator: {detail}",
+        NOTHING, "choose another node, or fix the problem and run the same command again; to list nodes: stratoswarm nodes ls",
     )
     COORDINATOR_OLDER: Final = _entry(
         "SWL-736", WorkError, Exit.FAILED,
-        "the coordinator {name} runs an older version, which does not support this",
-        NOTHING, "update it first, then run the same command again",
+        "the coordinator {name} runs an older version, which does not support this feature",
+        NOTHING, "update that coordinator first, then run the same command again",
     )
     NO_LINE: Final = _entry(
         "SWL-737", WorkError, Exit.FAILED,
-        "the install command needs agent programs, and this coordinator has none",
-        "the token that was made for the command is revoked",
-        "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (of a"
-        " release, or of  make programs) into STRATOSWARM_AGENTS_DIR; or use  --output docker",
+        "cannot create a join command that installs the agent: this coordinator has no agent binaries",
+        "the token that was created for the command was revoked",
+        "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (from a release, or from  make programs) into STRATOSWARM_AGENTS_DIR; or use  --output docker",
     )
     NODE_NAME_TAKEN: Final = _entry(
         "SWL-738", UsageError, Exit.USAGE,
         "another node is called {name}",
         "{old} keeps its name",
-        "choose another name, or free this one first:  stratoswarm nodes rename {name} OTHER",
+        "choose another name, or rename the other node first:  stratoswarm nodes rename {name} OTHER",
     )
     COORDINATOR_UNFIT: Final = _entry(
         "SWL-739", WorkError, Exit.FAILED,
@@ -1540,48 +1513,47 @@ class Code:
     )
     NO_AGENTS: Final = _entry(
         "SWL-743", WorkError, Exit.FAILED,
-        "the coordinator has no signed agents to give to nodes",
+        "the coordinator has no signed agent binaries to send to nodes",
         NOTHING,
-        "put swarmlet-PROCESSOR and its .sig from the release's archive beside the coordinator's program, or start it with"
-        " STRATOSWARM_AGENTS_DIR",
+        "put swarmlet-PROCESSOR and its .sig from the release archive next to the coordinator's binary, or start the coordinator with STRATOSWARM_AGENTS_DIR",
     )
     NO_NODE_MEANT: Final = _entry(
         "SWL-744", NotFoundError, Exit.NOT_FOUND,
-        "the cluster has no such node to update",
-        NOTHING, "see the nodes and their labels:  stratoswarm nodes ls -o wide",
+        "no node matches the selection for this update",
+        NOTHING, "to list the nodes and their labels:  stratoswarm nodes ls -o wide",
     )
     COORDINATOR_NEEDED: Final = _entry(
         "SWL-745", WorkError, Exit.FAILED,
         "the coordinator {name} cannot restart for the update: {detail}",
-        "it keeps its version, and so do the coordinators after it and the nodes",
+        "this coordinator, the remaining coordinators and the nodes keep their current version",
         "check the coordinators:  stratoswarm cluster members;  when all are online, run the same command again",
     )
     COORDINATOR_UPDATE_FAILED: Final = _entry(
         "SWL-746", WorkError, Exit.FAILED,
-        "the coordinator {name} did not keep version {version}: {detail}",
+        "the update of the coordinator {name} to version {version} failed: {detail}",
         "no further coordinator and no node was updated",
-        "see its log on its machine, and:  stratoswarm cluster members",
+        "check that coordinator's log on its machine, and run:  stratoswarm cluster members",
     )
     COORDINATOR_CANNOT_GO_BACK: Final = _entry(
         "SWL-747", WorkError, Exit.FAILED,
         "version {version} failed on the coordinator {name}, and cannot be rolled back automatically: {detail}",
         "the cluster's data is intact, and the upgrade has stopped",
-        "see its log on its machine; update to a corrected version, or roll back by hand (docs/operate/upgrade.md)",
+        "check that coordinator's log on its machine; update to a fixed version, or roll back manually (docs/operate/upgrade.md)",
     )
     NO_RELEASE: Final = _entry(
         "SWL-748", UsageError, Exit.USAGE,
         "{path} is not a release: {detail}",
-        NOTHING, "name a release's stratoswarm-VERSION-PROCESSOR.tar.gz, or the folder that  make programs  fills",
+        NOTHING, "specify a release archive (stratoswarm-VERSION-PROCESSOR.tar.gz), or the output folder of  make programs",
     )
     RECEIVER_UNKNOWN: Final = _entry(
         "SWL-749", NotFoundError, Exit.NOT_FOUND,
-        "there is no receiver of notifications called {name}",
+        "there is no notification receiver named {name}",
         NOTHING, "stratoswarm notify ls",
     )
     TRIAL_NOT_DELIVERED: Final = _entry(
         "SWL-750", WorkError, Exit.FAILED,
         "the test message to {name} could not be delivered: {why}",
-        NOTHING, "stratoswarm notify add {name}  gives it another URL",
+        NOTHING, "to change the receiver's URL, run:  stratoswarm notify add {name}",
     )
     INTERNAL: Final = _entry(
         "SWL-799", SwarmletError, Exit.FAILED,
@@ -1658,4 +1630,4 @@ def retold(code: str, fields: dict[str, str]) -> SwarmletError:
             return error(code, **fields)
         except KeyError:
             pass
-    return error(Code.INTERNAL, detail=f"the node answers {code}")
+    return error(Code.INTERNAL, detail=f"the node returned the error {code}")

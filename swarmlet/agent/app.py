@@ -83,7 +83,7 @@ async def run_agent(
     """
     unfinished = _native.harden()
     if unfinished:
-        _log.debug("this process could not be hardened", extra={"missing": unfinished})
+        _log.debug("failed to harden this process", extra={"missing": unfinished})
     agent = Agent(config, token, steps or Silent(), options or Options())
     try:
         return await agent.run()
@@ -184,7 +184,7 @@ class Agent:
                 if credentials is None:
                     return Exit.INTERRUPTED
                 if ports is None:
-                    self._steps.step(st.READY, "ready", "joined; to run work here: swarmlet run")
+                    self._steps.step(st.READY, "ready", "joined; to run workloads on this node: swarmlet run")
                     return Exit.DONE
                 return await self._live(
                     Node(device, dialer, self._vault, credentials, self._connection_status), ports, device
@@ -242,8 +242,8 @@ class Agent:
         memory = credentials.memory
         cr.recall_time(memory, device.boot_id, self._clock, device.cluster_time)
         self._steps.note(
-            f"this device is {memory.name} of the cluster {memory.settings.cluster_name} already;"
-            " no token is needed or used; for another cluster first: swarmlet leave"
+            f"this device is already {memory.name} of the cluster {memory.settings.cluster_name};"
+            " no token is needed or used; to join another cluster, first run: swarmlet leave"
         )
 
     async def _join(self, device: Device, dialer: Dialer, token: _native.Token | None) -> Credentials | None:
@@ -313,7 +313,7 @@ class Agent:
         try:
             parts = self._parts(node, workloads, ports, updater.restart)
             node.serve(workloads, lambda name: self._on_ready(name, device, parts))
-            parts.notifier.ready("local work runs; connecting to the cluster")
+            parts.notifier.ready("local workloads are running; connecting to the cluster")
             if has_updates(self._config.data_dir) or node.credentials.memory.is_ephemeral:
                 parts.notifier.restore_watchdog()
             life = Life(parts)

@@ -37,7 +37,8 @@ AGENT_S = 90.0
 
 
 _DAMAGED = (
-    "its identity was damaged, so that nobody could be told which node left:  stratoswarm nodes rm NAME"
+    "the identity was damaged, so the cluster could not be notified; to remove the node from the cluster:"
+    "  stratoswarm nodes rm NAME"
 )
 
 
@@ -121,7 +122,7 @@ class _Leaving:
         name = self._credentials.memory.name
         confirmed = await self._notify_cluster()
         trouble = self._connection_status.trouble
-        detail = trouble.what if trouble is not None else "it did not confirm in time"
+        detail = trouble.what if trouble is not None else "the coordinator did not confirm in time"
         if not confirmed and not force:
             raise error(Code.LEAVE_UNCONFIRMED, detail=detail, name=name)
         await self._remove(told=confirmed)

@@ -57,7 +57,7 @@ class Signals:
 
     def _stop(self, number: int) -> None:
         if not self.number:
-            _log.info("told to end", extra={"signal": signal.Signals(number).name})
+            _log.info("received a signal to stop", extra={"signal": signal.Signals(number).name})
         self.number = self.number or number
         self.stopped.set()
 
@@ -166,7 +166,7 @@ class Life:
         parts = self._parts
         if await asyncio.to_thread(lambda: has_volumes(parts.node.data_dir) or not is_shutting_down()):
             return
-        _log.info("the machine shuts down, so this ephemeral node leaves")
+        _log.info("the machine is shutting down, so this ephemeral node is leaving the cluster")
         parts.member.leave()
         await asyncio.wait({session}, timeout=SHUTDOWN_S)
         if session.done():
@@ -191,8 +191,11 @@ class Life:
             _log.warning("this node was removed from the cluster; its workloads are stopped")
             await self._end_all("the node was removed from the cluster")
         elif outcome is Outcome.DISPLACED:
-            _log.warning("another machine is this node since a restore; the workloads here are stopped")
-            await self._end_all("another machine is this node since a restore")
+            _log.warning(
+                "after a cluster restore, another machine has taken over this node's identity;"
+                " stopping all workloads"
+            )
+            await self._end_all("another machine took over this node's identity after a restore")
         elif outcome is Outcome.LEFT:
             try:
                 await self._forget("the node left the cluster", told=True)
@@ -271,10 +274,10 @@ class Life:
         self._leaving = False
         parts.member.stay()
         trouble = parts.connection_status.trouble
-        detail = trouble.what if trouble is not None else "it did not confirm in time"
+        detail = trouble.what if trouble is not None else "the coordinator did not confirm in time"
         if not force:
             raise error(Code.LEAVE_UNCONFIRMED, detail=detail, name=name)
-        await self._forget("the node leaves although the cluster did not answer", told=False)
+        await self._forget("the node left without a response from the cluster", told=False)
         parts.signals.stopped.set()
         return {"left": True, "node": name, "told": False, "detail": detail}
 
@@ -289,6 +292,8 @@ async def forget(vault: Vault, *, told: bool) -> None:
     try:
         await asyncio.to_thread(vault.wipe)
     except SwarmletError as failure:
-        result = "the cluster was told that this node leaves" if told else "the cluster was not told"
+        result = (
+            "the cluster was notified that this node is leaving" if told else "the cluster was not notified"
+        )
         path, detail = failure.fields.get("path", "?"), failure.fields.get("detail", failure.what)
         raise error(Code.IDENTITY_NOT_REMOVED, told=result, path=path, detail=detail) from failure

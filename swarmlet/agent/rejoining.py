@@ -37,7 +37,7 @@ async def shed(config: Config, node: Node, device: Device) -> None:
     workloads = supervisor(config, node, device.clock)
     await workloads.start()
     try:
-        await workloads.stop_all("the machine joins as a new node")
+        await workloads.stop_all("the machine is joining as a new node")
     finally:
         await workloads.close()
     # Not the agent's own vault: one that has wiped saves nothing more.

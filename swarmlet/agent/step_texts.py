@@ -47,10 +47,10 @@ def unenforced(profile: Profile, limits: Mapping[str, float]) -> list[str]:
     if "memory_mb" in limits and profile.enforcement.memory == "unenforced":
         kinds.append("memory")
     if "cpu_cores" in limits and profile.enforcement.cpu == "unenforced":
-        kinds.append("processor")
+        kinds.append("CPU")
     return [
-        f"this device cannot enforce {kind} limits on processes; the cluster only uses them to place work."
-        "  see: swarmlet profile-hardware"
+        f"this device cannot enforce {kind} limits on processes;"
+        " the cluster only uses the limits to place workloads.  see: swarmlet profile-hardware"
         for kind in kinds
     ]
 

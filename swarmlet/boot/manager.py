@@ -120,7 +120,9 @@ def attempt(
     except OSError as fault:
         return subprocess.CompletedProcess(words, 127, "", (fault.strerror or str(fault)).lower())
     except subprocess.TimeoutExpired:
-        return subprocess.CompletedProcess(words, 124, "", f"it did not end within {_COMMAND_S} s")
+        return subprocess.CompletedProcess(
+            words, 124, "", f"the command did not finish within {_COMMAND_S} s"
+        )
 
 
 def run(*words: str, text: str = "", variables: Mapping[str, str] | None = None) -> None:

@@ -164,7 +164,9 @@ class Cron(_Keeper):
             hint = "install and start cron, then run the same command again"
             if self.home is not None:
                 hint = f"run the same command as root;  or  {hint}"
-            raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail="cron does not run", hint=hint)
+            raise error(
+                Code.NO_SERVICE_MANAGER, program=self.program, detail="cron is not running", hint=hint
+            )
         self._table()
         check_writable(self.file, changes)
 
@@ -190,7 +192,7 @@ class Cron(_Keeper):
         """Return the user's crontab. One that cannot be read must not be taken for empty, and replaced."""
         done = attempt("crontab", "-l")
         if done.returncode and not re.search(r"(?i)no crontab|no such file", done.stderr):
-            detail = f"this user has no crontab ({complaint(done)})"
+            detail = f"cannot read this user's crontab ({complaint(done)})"
             raise error(
                 Code.NO_SERVICE_MANAGER,
                 program=self.program,

@@ -65,7 +65,7 @@ def install(program: str, home: str | None, variables: dict[str, str], changes: 
             tried = attempt(str(place.file(name)), "--version", variables=variables)
             if not tried.returncode:
                 return (str(place.file(name)), *words[1:])
-            refusals.append(f"{place.file(name)} does not run ({complaint(tried)})")
+            refusals.append(f"{place.file(name)} failed to run ({complaint(tried)})")
         except SwarmletError as failure:
             refusals.append(f"{failure.fields['what']}: {failure.fields['detail']}")
         changes.undo(before)

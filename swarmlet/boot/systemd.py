@@ -192,13 +192,16 @@ class UserSystemd(Systemd):
             # logind may note it and fail afterwards, at the start of the user's systemd.
             changes.on_failure(lambda: end_lingering(user))
             if refusal := let_linger(user):
-                detail = f"systemd does not let {user} run programs without a login ({refusal})"
+                detail = f"systemd does not let {user} run programs while logged out ({refusal})"
                 raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint=hint)
             self._made_linger = True
         until = time.monotonic() + _USERS_S
         while not self._ask("show", "--property=Version"):
             if time.monotonic() > until:
-                detail, hint = f"the systemd of {user} does not answer", "run the same command with sudo"
+                detail, hint = (
+                    f"the systemd user instance of {user} is not responding",
+                    "run the same command with sudo",
+                )
                 raise error(Code.NO_SERVICE_MANAGER, program=self.program, detail=detail, hint=hint)
             time.sleep(0.2)
         super().prepare(changes)

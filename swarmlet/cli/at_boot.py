@@ -130,7 +130,10 @@ def what_is_there(program: Program[Any], args: argparse.Namespace) -> Found:
     other = directory if service is None else directory_of(service)
     if os.path.realpath(other) != os.path.realpath(directory) and installed.has_data(name, other):
         undo = "swarmlet leave" if name == AGENT else "stratoswarm down --not-at-boot"
-        hint = f"for that one  {at_boot(name)} --data-dir {other},  or first  {undo} --data-dir {other}"
+        hint = (
+            f"to use the existing one, run  {at_boot(name)} --data-dir {other};"
+            f"  or first run  {undo} --data-dir {other}"
+        )
         raise error(
             Code.SECOND_BESIDE_IT, thing=_THINGS[name], where=f"whose service uses {other}", hint=hint
         )
@@ -151,11 +154,15 @@ def second(program: str, others: Sequence[Found], thing: str = "") -> SwarmletEr
     command = f"{at_boot(program)} --data-dir {directory}"
     if uid != os.geteuid():
         command = f"sudo {command}" if uid == 0 else f"as {_user(uid)}  {command}"
-    hint = f"for that one  {command};  to start another one anyway, name its own directory with --data-dir"
+    hint = (
+        f"to use the existing one, run  {command};"
+        "  to start another one anyway, give it a separate directory with --data-dir"
+    )
     if program == CLUSTER:
         hint += (
-            f"; to drop that cluster with all its data:  {sudo(uid)}stratoswarm down --not-at-boot"
-            f" --data-dir {directory}  if it runs or starts at boot, then  {sudo(uid)}{deletion(directory)}"
+            "; to delete the existing cluster with all its data,"
+            f" run  {sudo(uid)}stratoswarm down --not-at-boot --data-dir {directory}"
+            f"  if it is running or starts at boot, then  {sudo(uid)}{deletion(directory)}"
         )
     where = "in " + " and in ".join(other.directory for other in others)
     return error(Code.SECOND_BESIDE_IT, thing=thing or _THINGS[program], where=where, hint=hint)
@@ -184,7 +191,8 @@ def as_owner(program: Program[Any], found: Found, given: Given, render: Renderer
         raise second(program.name, [found])
     user = pwd.getpwuid(found.uid)
     render.say(
-        f"the {_THINGS[program.name]} in {found.directory} belongs to {user.pw_name}, and so will its service"
+        f"the {_THINGS[program.name]} in {found.directory} belongs to {user.pw_name},"
+        " so the service will run as that user"
     )
     makes_linger = systemd.is_running() and not systemd.lingers(user.pw_name)
     if makes_linger:
@@ -257,7 +265,7 @@ class Installation:
         os.environ.update(variables)  # for the steps before the service starts
         if any("\n" in text for text in (*variables.values(), *given.options)):
             raise error(
-                Code.NOT_INSTALLED, what=str(self.manager.settings), detail="a setting has a line break"
+                Code.NOT_INSTALLED, what=str(self.manager.settings), detail="a setting contains a line break"
             )
         launcher = {name: os.environ[name] for name in ("HOME", _UNPACK) if name in os.environ}
         self._start = programs.install(name, self.manager.home, launcher, self._changes)
@@ -305,8 +313,8 @@ class Installation:
         if code is None:
             return Exit.DONE
         self._changes.undo()
-        state = f"the machine starts what it started before, and the data in {self._directory} stay"
-        self._render.fail(ended(manager, code, state, "solve that, then run the same command again"))
+        state = f"the previous boot setup was restored, and the data in {self._directory} is kept"
+        self._render.fail(ended(manager, code, state, "fix the problem, then run the same command again"))
         return code if code in {Exit.USAGE, Exit.REFUSED} else Exit.FAILED
 
     def report(self, undo: str) -> None:
@@ -388,4 +396,4 @@ def run_again(program: Program[Any], directory: str, given: Given, render: Rende
     )
     if program is not NODE:
         process.wait()
-    render.warn(f"the {_THINGS[program.name]} was started again as before, in the background")
+    render.warn(f"the {_THINGS[program.name]} was restarted in the background with its previous settings")

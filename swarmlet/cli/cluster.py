@@ -214,7 +214,7 @@ def build() -> Parser:
         commands,
         "audit",
         "admin.audit.add_audit",
-        "show who changed what, and check that nobody altered the log",
+        "show who changed what, and verify that the audit log was not altered",
     )
     add_completion(commands, parser)
     return parser
@@ -259,7 +259,7 @@ def _cluster(commands: argparse._SubParsersAction[Parser]) -> None:
         group,
         "coordinators",
         "admin.members.add_members",
-        "an alias of  members ; to list nodes, use  nodes ls",
+        "an alias of  cluster members;  to list nodes, use  nodes ls",
     )
     _admin(
         group,
@@ -313,7 +313,7 @@ def _domains(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.domains.add_on",
         "start, reconfigure or move the reverse proxy that serves domains",
     )
-    _admin(group, "off", "admin.domains.add_off", "stop the proxy; its certificates stay")
+    _admin(group, "off", "admin.domains.add_off", "stop the reverse proxy; its certificates are kept")
     _admin(
         group,
         "root",
@@ -399,7 +399,7 @@ def _contexts(commands: argparse._SubParsersAction[Parser]) -> None:
     for name, add, text in (
         ("ls", "admin.contexts.add_ls", "list the clusters that you are logged in to"),
         ("use", "admin.contexts.add_use", "use another cluster from now on"),
-        ("rm", "admin.contexts.add_rm", "forget a cluster and the token for it"),
+        ("rm", "admin.contexts.add_rm", "log out of a cluster and delete its saved token"),
     ):
         _local(group, name, add, text, only=_NONE)
 
@@ -418,7 +418,7 @@ def _python(commands: argparse._SubParsersAction[Parser]) -> None:
     group = add_group(commands, "python", "manage standalone Python builds for offline use")
     for name, add, text in (
         ("add", "admin.python_builds.add_add", "store a standalone Python build on this machine"),
-        ("ls", "admin.python_builds.add_ls", "list the builds that this machine has"),
+        ("ls", "admin.python_builds.add_ls", "list the Python builds stored on this machine"),
     ):
         _local(group, name, add, text, only=frozenset())
 
@@ -445,9 +445,11 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(group, "ls", "admin.nodes.add_ls", "list nodes")
     _admin(group, "inspect", "admin.nodes.add_inspect", "show one node")
     _admin(group, "logs", "admin.workloads.logs.add_node_logs", "show the logs of a node's agent")
-    _admin(group, "pending", "admin.pairing.add_pending", "list the devices that wait for your approval")
-    _admin(group, "approve", "admin.pairing.add_approve", "approve the device that shows this code")
-    _admin(group, "deny", "admin.pairing.add_deny", "refuse a device that waits for your approval")
+    _admin(
+        group, "pending", "admin.pairing.add_pending", "list the devices that are waiting for your approval"
+    )
+    _admin(group, "approve", "admin.pairing.add_approve", "approve a waiting device by its pairing code")
+    _admin(group, "deny", "admin.pairing.add_deny", "deny a device that is waiting for your approval")
     _admin(group, "rtt", "admin.nodes.add_rtt", "show the round-trip time between two nodes")
     _admin(group, "rm", "admin.nodes.add_rm", "remove nodes and revoke their certificates")
     _admin(
@@ -456,7 +458,7 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
         "admin.node_recover.add_recover",
         "restore the apps of a lost node from their backups",
     )
-    _admin(group, "allow", "admin.nodes.add_allow", "let blocked hardware join again")
+    _admin(group, "allow", "admin.nodes.add_allow", "unblock a removed device, so that it can join again")
     _admin(
         group,
         "readmit",

@@ -49,9 +49,9 @@ def add_completion(command: Parser, program: Parser) -> None:
     """Add the options of ``completion`` to a command of ``program``."""
     name = program.prog
     command.epilog = (
-        f"Add one line to the shell's start file. ~/.bashrc: source <({name} completion bash); "
-        f"~/.zshrc, behind compinit: source <({name} completion zsh); "
-        f"~/.config/fish/config.fish: {name} completion fish | source"
+        f"Add one line to your shell's startup file. ~/.bashrc: source <({name} completion bash);"
+        f" ~/.zshrc, after compinit: source <({name} completion zsh); ~/.config/fish/config.fish:"
+        f" {name} completion fish | source"
     )
     command.add_argument("shell", choices=tuple(_SCRIPTS), metavar="SHELL", help="bash, zsh or fish")
     command.add_argument("--candidates", action="store_true", help=argparse.SUPPRESS)

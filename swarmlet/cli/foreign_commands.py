@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import Final
 
-_OUTPUT = "stratoswarm logs -f NAME  shows its output"
+_OUTPUT = "stratoswarm logs -f NAME  shows the workload's output"
 _STARTED_ANEW = "stratoswarm stop NAME,  then  stratoswarm run  it again"
 _TOKEN = "stratoswarm cluster create-join-token"  # noqa: S105 - a command
-_WORK = "stratoswarm ps  for work,  stratoswarm nodes ls  for nodes"
+_WORK = "stratoswarm ps  for workloads,  stratoswarm nodes ls  for nodes"
 
-_IMAGE = "stratoswarm run IMAGE:  the node that runs it pulls the image"
+_IMAGE = "stratoswarm run IMAGE  pulls the image on the node that runs it"
 _PUSHED = "stratoswarm image push IMAGE,  then  stratoswarm run IMAGE"
 
 #: Commands of the cluster.
@@ -22,7 +22,7 @@ CLUSTER: Final = {
     "build": f"docker build -t IMAGE .;  {_PUSHED}",
     "compose": "stratoswarm deploy compose.yaml",
     "create-token": _TOKEN,
-    "delete": "stratoswarm rm APP  for work,  stratoswarm nodes rm NODE  for a node",
+    "delete": "stratoswarm rm APP  for an app,  stratoswarm nodes rm NODE  for a node",
     "describe": "stratoswarm inspect NAME,  or  stratoswarm nodes inspect NODE",
     "get": _WORK,
     "help": "stratoswarm --help",
@@ -30,9 +30,10 @@ CLUSTER: Final = {
     "info": "stratoswarm cluster status",
     "init": "stratoswarm up",
     "invite": _TOKEN,
-    "join": f"on the device run  swarmlet join --token TOKEN;  to make one:  {_TOKEN}",
+    "join": f"on the device run  swarmlet join --token TOKEN;  to create a token:  {_TOKEN}",
     "join-token": _TOKEN,
-    "kill": "stratoswarm stop NAME;  it ends at once if you start it with  stratoswarm run --stop-grace 0s",
+    "kill": "stratoswarm stop NAME;"
+    "  to have workloads killed immediately, start them with  stratoswarm run --stop-grace 0s",
     "list": _WORK,
     "ls": _WORK,
     "node": "stratoswarm nodes ls",
@@ -51,7 +52,7 @@ CLUSTER: Final = {
 
 #: Commands of ``nodes`` and of ``cluster``.
 NODES: Final = {
-    "add": f"on the device run  swarmlet join --token TOKEN;  to make one:  {_TOKEN}",
+    "add": f"on the device run  swarmlet join --token TOKEN;  to create a token:  {_TOKEN}",
     "delete": "stratoswarm nodes rm NODE",
     "list": "stratoswarm nodes ls",
     "remove": "stratoswarm nodes rm NODE",
@@ -60,7 +61,7 @@ NODES: Final = {
 INNER_CLUSTER: Final = {
     "create": "stratoswarm up",
     "down": "stratoswarm down",
-    "join": f"on the device run  swarmlet join --token TOKEN;  to make one:  {_TOKEN}",
+    "join": f"on the device run  swarmlet join --token TOKEN;  to create a token:  {_TOKEN}",
     "stop": "stratoswarm down,  or stop  stratoswarm cluster start  (Ctrl-C, or systemctl stop)",
     "up": "stratoswarm up",
 }
@@ -74,27 +75,27 @@ DEVICE: Final = {
     "nodes": "stratoswarm nodes ls  on the coordinator",
     "ps": "stratoswarm ps  on the coordinator",
     "restart": "stop the agent and start it again:  swarmlet run",
-    "start": "swarmlet run;  the first time  swarmlet join --token TOKEN",
-    "stop": "stop the agent (Ctrl-C, its unit or its container);  to leave the cluster:  swarmlet leave",
-    "up": "swarmlet run  starts this device;  stratoswarm up  starts a cluster",
+    "start": "swarmlet run;  to join for the first time:  swarmlet join --token TOKEN",
+    "stop": "stop the agent with Ctrl-C, systemctl or docker stop;  to leave the cluster:  swarmlet leave",
+    "up": "swarmlet run  starts this node's agent;  stratoswarm up  starts a cluster",
     "version": "swarmlet --version",
 }
 
 _NO_TERMINAL = (
-    f"leave it out: workloads have no terminal, but  run --like  has yours;  --attach  or  {_OUTPUT}"
+    f"omit this option: workloads have no terminal, except with  run --like;  use  --attach  or  {_OUTPUT}"
 )
 PORTS = (
-    "leave it out: a process shares the network of its node;"
-    "  --publish 8080:80  opens a port of the coordinator to a workload"
+    "omit this option: a process shares the network of its node;"
+    "  --publish 8080:80  forwards a port of the coordinator to a workload"
 )
 _FILES = (
-    "--volume NAME:PATH  keeps a directory on its node;  --file PATH  brings files of this machine;"
-    "  a process also reads the directories in SWARM_READABLE_DIRS of its device"
+    "--volume NAME:PATH  keeps a directory on the workload's node;  --file PATH  uploads files from this"
+    " machine;  a process can also read the directories in its node's SWARM_READABLE_DIRS"
 )
 
 _ELSEWHERE = "--constraint name==NODE"
 _SEVERAL = "--replicas N"
-_WITHIN = "leave it out, with  sh -c 'cd DIRECTORY && ...'  as the command"
+_WITHIN = "omit this option, and use  sh -c 'cd DIRECTORY && ...'  as the command"
 
 _IN_A_FILE = "in a deploy file:  container: {{{}}}"
 _PROJECT = "COMPOSE_PROJECT_NAME=NAME stratoswarm deploy"
@@ -107,19 +108,19 @@ DEPLOY: Final = {
     "--env-file": "COMPOSE_ENV_FILES=FILE stratoswarm deploy",
     "-p": _PROJECT,
     "--project-name": _PROJECT,
-    "--build": "leave it out: each deployment builds the services that have  build:  and no  image:",
+    "--build": "omit this option: each deploy builds the services that have  build:  and no  image:",
     "--force-recreate": "stratoswarm restart NAME",
     "--remove-orphans": "--prune",
     "--scale": "stratoswarm scale NAME=N  afterwards",
-    "--wait": "leave it out: the command waits unless it has  --detach",
+    "--wait": "omit this option: the command waits unless you add  --detach",
 }
 
-_OWN_USER = "leave it out: a command runs as the workload's user"
+_OWN_USER = "omit this option: the command runs as the workload's user"
 _VARIABLES = "stratoswarm exec NAME -- env KEY=VALUE COMMAND..."
 
 #: Options of ``exec``.
 EXEC: Final = {
-    "-T": "leave it out: a command gets a terminal only with  -t",
+    "-T": "omit this option: the command gets a terminal only with  -t",
     "-e": _VARIABLES,
     "--env": _VARIABLES,
     "--index": "--replica N",
@@ -144,12 +145,12 @@ RUN: Final = {
     "--node": _ELSEWHERE,
     "--on": _ELSEWHERE,
     "--privileged": "write  privileged: true  in a Compose file, and run  stratoswarm deploy --privileged",
-    "--pull": f"leave it out:  {_IMAGE}",
+    "--pull": f"omit this option:  {_IMAGE}",
     "--read-only": _IN_A_FILE.format("read_only: true"),
     "--shm-size": _IN_A_FILE.format("shm: 1g"),
-    "--rm": "leave it out: nodes remove finished work themselves",
+    "--rm": "omit this option: nodes remove finished workloads automatically",
     "--scale": _SEVERAL,
-    "--now": "stratoswarm trigger NAME  once it is there: it runs a scheduled workload at once",
+    "--now": "create the scheduled workload first; to run it immediately:  stratoswarm trigger NAME",
     "--tz": "--timezone ZONE",
     "--tty": _NO_TERMINAL,
     "--workdir": _WITHIN,

@@ -114,14 +114,14 @@ def _catalogued(failure: Exception) -> SwarmletError:
         return missing_package("this command", module)
     if isinstance(failure, PermissionError) and isinstance(failure.filename, str):
         return error(
-            Code.DATA_DIR_UNWRITABLE, path=failure.filename, detail="its owner keeps other users out"
+            Code.DATA_DIR_UNWRITABLE, path=failure.filename, detail="permission denied for this user"
         )
     if isinstance(failure, OSError) and failure.errno in _FULL:
         # Only writes to the output do not handle a full disk themselves.
         return error(Code.DISK_FULL, path="the output")
     if isinstance(failure, FileNotFoundError) and _is_nowhere():
         detail = "the current directory no longer exists, and the command uses a path relative to it"
-        return usage_error(detail, "change to another directory (cd), or begin the path with /")
+        return usage_error(detail, "change to another directory (cd), or use an absolute path")
     return error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}")
 
 

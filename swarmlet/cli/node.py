@@ -30,7 +30,7 @@ def _run(words: list[str]) -> int:
         raise needs_linux("swarmlet")
     args, rest = parse(build(), words)
     if rest:
-        raise usage_error(f"this command takes nothing after  -- : {rest[0]}", "swarmlet --help")
+        raise usage_error(f"this command accepts no arguments after  -- : {rest[0]}", "swarmlet --help")
     render = renderer(args, "swarmlet", build)
     try:
         return int(args.run(args, render))
@@ -65,10 +65,8 @@ def build() -> Parser:
     _command(commands, "discover", "discover.add_discover", "look for clusters on the network")
     _command(commands, "run", "agent.add_run", "run the agent of a device that has joined")
     _command(commands, "leave", "agent.add_leave", "leave the cluster permanently")
-    _command(
-        commands, "share", "sharing.add_share", "share host folders with apps, or list the shared folders"
-    )
-    _command(commands, "unshare", "sharing.add_unshare", "stop sharing folders; their files stay")
+    _command(commands, "share", "sharing.add_share", "share host folders with apps, or list the host folders")
+    _command(commands, "unshare", "sharing.add_unshare", "stop sharing host folders; their files are kept")
     _command(commands, "privileged", "sharing.add_privileged", "allow or forbid privileged apps on this node")
     _command(commands, "status", "status.add_status", "show this node's connection to its cluster")
     _command(commands, "health", "status.add_health", "show the health of this node's agent")
@@ -76,13 +74,13 @@ def build() -> Parser:
         commands,
         "test-connection",
         "agent.add_test_connection",
-        "check whether a cluster answers at an address",
+        "check whether a cluster is reachable at an address",
     )
     _command(
         commands,
         "doctor",
         "doctor.add_doctor",
-        "check this device for common problems and show how to solve them",
+        "check this device for common problems and show how to fix them",
     )
     _command(
         commands, "profile-hardware", "device_info.add_profile", "print this device's hardware and its class"
@@ -97,7 +95,10 @@ def build() -> Parser:
     )
     identity = add_group(commands, "identity", "show this node's identity")
     _command(
-        identity, "show", "device_info.add_identity_show", "print this node's certificate, never its key"
+        identity,
+        "show",
+        "device_info.add_identity_show",
+        "print this node's certificate (without the private key)",
     )
     config = add_group(commands, "config", "show settings")
     _command(config, "show", "device_info.add_config_show", "print every setting and where it comes from")

@@ -117,7 +117,7 @@ class Parser(argparse.ArgumentParser):
         near = _nearest(str(value), choices)
         hint = f"did you mean  {action.option_strings[0]} {near} ?" if near else f"{self.prog} --help"
         if not near and action.dest == "output" and any(other.dest == "outputs" for other in self.options):
-            hint = "--outputs PATH  names a file to keep after the task's end"
+            hint = "to keep a file after the task finishes, use  --outputs PATH"
         raise usage_error(detail, hint)
 
 
@@ -166,7 +166,8 @@ def _check_dashes(commands: Sequence[argparse.ArgumentParser], words: Sequence[s
             for option in _options(commands) if name else ("--",):
                 if option.lstrip("-") == name:
                     detail = (
-                        f"{word[0]}{name} begins with the dash U+{ord(word[0]):04X}, which is not a hyphen"
+                        f"{word[0]}{name} starts with the dash character U+{ord(word[0]):04X}"
+                        " instead of a hyphen"
                     )
                     raise usage_error(detail, f"type it again:  {option}")
 
@@ -229,10 +230,10 @@ def _unaccepted(
         return usage_error(f"{active.prog} has no option {word}", equivalent)
     if word.startswith("swarm_join_") and "--token" in known:
         # Not repeated: it is a secret.
-        detail = f"{active.prog} takes a join token as an option"
+        detail = f"{active.prog} accepts a join token only as the value of an option"
         return usage_error(detail, f"{active.prog} --token TOKEN, or --token-file FILE")
     if not word.startswith("-") or behind_dashes:
-        return usage_error(f"{active.prog} does not take the argument {word}", f"{active.prog} --help")
+        return usage_error(f"{active.prog} does not accept the argument {word}", f"{active.prog} --help")
     return _unknown(active.prog, word, known)
 
 
@@ -314,12 +315,12 @@ def _check_commands(parser: argparse.ArgumentParser, words: Sequence[str]) -> No
             raise usage_error(detail, "on the device run  swarmlet join --token TOKEN")
         if word not in children:
             if isinstance(current, Parser) and word in current.equivalents:
-                detail = f"{current.prog} does not know the command {word}"
+                detail = f"{current.prog} has no command {word}"
                 raise usage_error(detail, current.equivalents[word])
             if inner := [name for name, child in children.items() if word in _subparsers(child)]:
                 meant = "  or  ".join(f"{current.prog} {group} {word}" for group in inner)
                 hint = f"did you mean  {meant} ?"
-                raise usage_error(f"{current.prog} does not know the command {word}", hint)
+                raise usage_error(f"{current.prog} has no command {word}", hint)
             raise _unknown(current.prog, word, list(children))
         current = children[word]
 
@@ -331,7 +332,7 @@ def _check_early_option(parser: argparse.ArgumentParser, word: str) -> None:
         return
     if _nearest(word.split("=", 1)[0], known):
         raise _unknown(parser.prog, word, known)
-    detail = f"{word} is before the command; options come after it"
+    detail = f"the option {word} must come after the command"
     raise usage_error(detail, f"{parser.prog} COMMAND {word} ...;  {parser.prog} --help")
 
 
@@ -347,11 +348,11 @@ def _unknown(prog: str, word: str, known: Sequence[str]) -> Exception:
     near = " or ".join(long) or _nearest(typed, known)
     if near == "--version":  # an option of the program itself
         near = f"{prog.partition(' ')[0]} {near}"
-    hint = f"did you mean  {near} ?  {prog} --help lists all" if near else f"{prog} --help"
+    hint = f"did you mean  {near} ?  For the full list, run: {prog} --help" if near else f"{prog} --help"
     if typed in {"--yes", "-y"}:
-        hint = "leave it out: this command asks for no confirmation"
+        hint = "omit this option: this command does not ask for confirmation"
     kind = "option" if word.startswith("-") else "command"
-    return usage_error(f"{prog} does not know the {kind} {typed}", hint)
+    return usage_error(f"{prog} has no {kind} {typed}", hint)
 
 
 def _of_script(called: str, words: Sequence[str], known: Sequence[str]) -> Exception:
@@ -374,14 +375,16 @@ def _misplaced(
     if near or first is None:
         suggestion = f"did you mean  {near} ?  " if near else ""
         hint = f"{suggestion}put the command and its options after  -- :  {prog} -- COMMAND {typed}"
-        return usage_error(f"{prog} does not know the option {typed}", hint)
+        return usage_error(f"{prog} has no option {typed}", hint)
     image, command = (shlex.quote(first), shlex.join(rest)) if plain else ("IMAGE", "COMMAND...")
     process = f"{image} {command}" if plain else command
     hint = (
         f"put the command after  -- :  {prog} -- {process}  for a process,"
         f"  {prog} {image} -- {command}  in a container of that image"
     )
-    return usage_error(f"{prog} cannot tell what {typed} belongs to", hint)
+    return usage_error(
+        f"{prog} cannot tell whether {typed} is one of its own options or part of your command", hint
+    )
 
 
 def loaded(name: str) -> Callable[..., Any]:
@@ -405,7 +408,7 @@ def add_group(
 
 def add_completion(commands: argparse._SubParsersAction[Parser], program: Parser) -> None:
     """Add the command ``completion`` to a program; its module is loaded when the command is used."""
-    text = "print the script that completes commands and options in a shell"
+    text = "print the shell completion script"
     command = commands.add_parser("completion", help=text, description=text)
     command.later = lambda: loaded("swarmlet.cli.completion.add_completion")(command, program)
 

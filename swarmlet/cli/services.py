@@ -113,8 +113,8 @@ def logout_warning() -> str:
     if user is None or is_kept() or systemd.lingers(user):
         return ""
     return (
-        f"systemd ends it and its work some seconds after {user} logs out;"
-        f" to keep it running then:  loginctl enable-linger {user}"
+        f"systemd stops this program and its workloads a few seconds after {user} logs out; to prevent that:"
+        f"  loginctl enable-linger {user}"
     )
 
 
@@ -128,7 +128,7 @@ def path_advice(name: str) -> str:
 
 def to_path(name: str, directory: str) -> str:
     """Return the advice that makes a shell find the command in a directory."""
-    return f'for the command {name} in this shell:  export PATH="{directory}:$PATH"'
+    return f'to use the command {name} in this shell, run:  export PATH="{directory}:$PATH"'
 
 
 def _is_on_path(name: str) -> bool:
@@ -143,11 +143,13 @@ def with_service(failure: SwarmletError) -> SwarmletError:
     manager = None if failure.code == Code.NOT_JOINED else service_of_node(directory)
     first = ""
     if manager is not None and failure.code == Code.ALREADY_RUNNING:
-        first = f"nothing, as {manager.name} keeps it running; for other settings add --at-boot"
+        first = (
+            f"nothing to do, because {manager.name} keeps it running; to change its settings, add --at-boot"
+        )
     elif manager is not None:
         word = sudo(os.geteuid())
-        start = f"{word}{at_boot(manager.program)}  starts its service"
-        first = f"{start};  {word}{manager.log_command}  says why it ended"
+        start = f"to start the service, run  {word}{at_boot(manager.program)}"
+        first = f"{start};  to see why it stopped, run  {word}{manager.log_command}"
     elif failure.code == Code.NOT_JOINED:
         first = other_node(directory)
     return error(failure.code, **{**failure.fields, "first": f"{first};  or  "}) if first else failure
@@ -180,7 +182,11 @@ def other_node(directory: str) -> str:
         for cluster in installed.find(CLUSTER)
         if not os.access(cluster.directory, os.X_OK) or installed.has_data(AGENT, f"{cluster.directory}/node")
     ]
-    return f"the same command {way_to(others[0])}, for the node in {others[0].directory}" if others else ""
+    return (
+        f"run the same command {way_to(others[0])}, to use the node in {others[0].directory}"
+        if others
+        else ""
+    )
 
 
 def way_to(found: Found) -> str:

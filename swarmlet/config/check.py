@@ -10,7 +10,8 @@ from swarmlet.errors import Code, ConfigError, error
 from swarmlet.model.address import is_loopback, parse_address
 
 _TLS_STAYS = (
-    "SWARM_TLS_ENABLED=false changes nothing: also to a coordinator on this machine the connection is TLS"
+    "SWARM_TLS_ENABLED=false has no effect:"
+    " the connection always uses TLS, even to a coordinator on this machine"
 )
 
 
@@ -18,7 +19,7 @@ def port_clashes(values: Mapping[str, object], first: str, second: str, prefix: 
     """Return a problem when two settings name the same port (0, "any free one", conflicts with nothing)."""
     if not values.get(first) or values.get(first) != values.get(second):
         return ()
-    other = f"a port other than {prefix}{first.upper()}"
+    other = f"must be a different port than {prefix}{first.upper()}"
     return (Problem(prefix + second.upper(), str(values[second]), "together", other),)
 
 

@@ -52,7 +52,7 @@ def become(credentials: Credentials, data_dir: str, *, for_good: bool) -> list[s
     user = credentials.user
     no_new_privileges = for_good and counts_filters(_own_status())
     # A module may be in an archive, whose path is checked then.
-    programs = {"this program": nearest(__file__), "the Python it runs in": nearest(os.__file__)}
+    programs = {"this program": nearest(__file__), "its Python installation": nearest(os.__file__)}
     try:
         unfinished = _native.become_user(
             user.uid, user.gid, credentials.groups, no_new_privileges=no_new_privileges, low_ports=for_good
@@ -66,7 +66,7 @@ def become(credentials: Credentials, data_dir: str, *, for_good: bool) -> list[s
             raise error(
                 Code.USER_UNCHANGEABLE,
                 user=str(user),
-                detail=f"that user may not read {path}, which is {name}",
+                detail=f"that user cannot read {path} ({name})",
             )
     move_home(data_dir)
     return unfinished

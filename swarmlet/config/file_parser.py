@@ -16,15 +16,15 @@ _LINE: Final = r"at line ([0-9]+)"
 _BARE: Final = r"""\s*([\w.-]+)\s*=\s*([^\s"'\[{#][^"'#]*?)\s*(?:#.*)?\Z"""
 #: Lines in the forms of other files, and the advice for each.
 _FOREIGN: Final = (
-    (r"\s*export\s", "leave out export: this file is not a shell script"),
-    (r"\s*[{}]", 'this is JSON: write name = "value", one a line, without braces'),
+    (r"\s*export\s", "remove export: this file is not a shell script"),
+    (r"\s*[{}]", 'this looks like JSON: write one name = "value" per line, without braces'),
     (r"\s*(//|;|--)", "a comment begins with #"),
     (r"\s*[\w.-]+\s*:(\s|\Z)", 'write name = "value", with an equals sign'),
     (r"""\s*[\w.-]+\s*=\s*("[^"]*"|'[^']*'|[\w.]+)\s*//""", "a comment begins with #"),
-    (r"""\s*[\w.-]+\s*=.*[;,]\s*\Z""", "leave out the text after the value"),
+    (r"""\s*[\w.-]+\s*=.*[;,]\s*\Z""", "remove the text after the value"),
     (
         r"""\s*[\w.-]+\s*=\s*"[^"]*\\""",
-        "a backslash means something else there: put '...' around the value",
+        "a backslash is an escape character in double quotes: put '...' around the value",
     ),
 )
 
@@ -44,7 +44,7 @@ def read_table(data: bytes) -> dict[str, object]:
         try:
             return _parse(straightened(text))
         except tomllib.TOMLDecodeError:
-            raise UnclearError(f"is not TOML: {fault}{_cause(text, fault)}") from None
+            raise UnclearError(f"is not valid TOML: {fault}{_cause(text, fault)}") from None
 
 
 def _parse(text: str) -> dict[str, object]:
@@ -62,12 +62,12 @@ def _cause(text: str, fault: TOMLDecodeError) -> str:
     lines = text.split("\n")
     line = lines[int(match[1]) - 1] if match and int(match[1]) <= len(lines) else ""
     if "Illegal character '\\n'" in str(fault):
-        return "; a quotation mark is not closed there"
+        return "; that line is missing a closing quotation mark"
     if is_bent(line):
-        return '; its quotation marks are typographic ones: write "'
+        return '; that line has typographic quotation marks: use " instead'
     if "overwrite" in str(fault):
         return "; that name is set twice"
     if hint := next((advice for form, advice in _FOREIGN if re.match(form, line)), ""):
         return f"; {hint}"
     bare = re.match(_BARE, line)
-    return f'; text needs quotation marks: {bare[1]} = "{redacted(bare[2])}"' if bare else ""
+    return f'; a string needs quotation marks: {bare[1]} = "{redacted(bare[2])}"' if bare else ""

@@ -41,10 +41,10 @@ def find_folder(folder: ListedFolder, data_dir: str, *, remember: bool = False) 
     except OSError as failure:
         if in_container() or isinstance(failure, PermissionError) or is_hidden:
             return FoundFolder(unseen=True)
-        fix = "create it, or mount the disk that has it"
+        fix = "create the folder, or mount the disk that contains it"
         return FoundFolder(f"there is no folder {folder.path}", fix, is_missing=True)
     if not stat.S_ISDIR(status.st_mode):
-        return FoundFolder(f"{folder.path} is not a folder", "name the folder that holds it")
+        return FoundFolder(f"{folder.path} is not a folder", "specify the folder that contains this file")
     if remember:
         remember_disk(folder, path, mounts, data_dir)
     by_group = status.st_mode & _OTHERS != _OTHERS and status.st_mode & _GROUP == _GROUP and status.st_gid
@@ -60,5 +60,7 @@ def lent_folders(
 
 def _report(folder: ListedFolder, found: FoundFolder) -> Lent:
     # A report is too short for the fix, which has a path.
-    trouble = f"{found.trouble}; swarmlet doctor  there says what to do" if found.is_away else found.trouble
+    trouble = (
+        f"{found.trouble}; for a fix, run  swarmlet doctor  on that node" if found.is_away else found.trouble
+    )
     return Lent(folder.name, trouble, path=folder.path, read_only=folder.read_only)

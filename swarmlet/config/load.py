@@ -114,7 +114,7 @@ CLUSTER: Program[cluster_settings.ClusterConfig] = Program(
     cluster_settings.DEFAULT_FILE,
     cluster_settings.ClusterConfig,
     _complete_cluster,
-    "stratoswarm cluster start --help  lists every setting and what it may be",
+    "stratoswarm cluster start --help  lists every setting and its valid values",
 )
 
 
@@ -221,9 +221,11 @@ def _is_homeless(value: object) -> bool:
 
 
 def _without_home(key: Setting, resolution: Resolution) -> Problem:
-    hint = "this machine does not know that home directory: write the full path"
+    hint = "that home directory does not exist on this machine: use the full path"
     origin = resolution.origins[key.field]
-    return Problem(origin.name, str(resolution.values[key.field]), origin.kind, key.parser.accepts, hint)
+    return Problem(
+        origin.name, str(resolution.values[key.field]), origin.kind, f"must be {key.parser.accepts}", hint
+    )
 
 
 def _complete_path(value: object) -> object:
@@ -244,7 +246,7 @@ def read_file(program: Program[Settings], config_file: str | None) -> Source:
     except (FileNotFoundError, NotADirectoryError):
         similar = similar_file(path)
         if config_file is None:
-            warning = f"the program does not read {similar}, only {path} in TOML"
+            warning = f"{similar} is ignored: the configuration file must be {path}, in TOML format"
             return Source("file", {}, warnings=(warning,) if similar else ())
         reason = "this file does not exist" + (f"; did you mean {similar}?" if similar else "")
     except OSError as fault:

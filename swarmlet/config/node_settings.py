@@ -90,16 +90,16 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "node_name", parse.node_name(), None,
         "the name of this node in the cluster",
-        "leave it unset to use the host's name; set it when hosts share one image. The name is converted to"
-        " lowercase. If another node has the name, the cluster adds a number to it",
-        flag="--node-name", default_shown="the host's name",
+        "leave it unset to use the hostname; set it if several machines were cloned from one disk image. The"
+        " name is converted to lowercase. If another node has the same name, the cluster appends a number",
+        flag="--node-name", default_shown="the hostname",
     ),
     Setting(
         "log_level", parse.choice(("debug", "info", "warn", "error"), {"warning": "warn"}), "info",
         "the log level of the agent",
-        "at info the agent logs every change of state, at debug also every message to and from the cluster, "
-        "and never a secret. Except at debug, it logs a line that repeats five times, then once a minute "
-        "with the number of repeats",
+        "at info the agent logs every state change, and at debug also every message to and from the cluster."
+        " Secrets are never logged. Except at debug, a repeated line is logged five times,"
+        " then once a minute with the number of repeats",
         flag="--log-level",
     ),
     Setting(
@@ -111,183 +111,189 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "log_export", parse.choice(("none", "cluster")), "none",
         "where log lines go besides standard error",
-        "with cluster the coordinator keeps them for 7 days, also when this node is gone: stratoswarm nodes"
-        " logs NODE. Lines logged while offline are sent later",
-        related="STRATOSWARM_MAX_LOGS_MB bounds what the coordinator keeps",
+        "with cluster, the coordinator keeps the agent's logs for 7 days, even if this node is gone;"
+        " read them with stratoswarm nodes logs NODE. Lines logged while offline are sent later",
+        related="STRATOSWARM_MAX_LOGS_MB limits how much the coordinator keeps",
     ),
     Setting(
         "data_dir", parse.path("directory"), None,
-        "the directory for the node's identity and its journal of assignments",
-        "it must survive restarts: a device that loses it has to join again with a new token. In a container"
-        " mount a volume there. Three megabytes are enough: two for the logs of finished workloads, 128"
-        " kilobytes as a reserve for a full disk. The agent writes to it only when something changes",
-        related="the private directories of workloads are in it, see SWARM_MAX_STORAGE_GB",
+        "the directory for the node's identity and its saved list of workloads",
+        "the directory must survive restarts: a node that loses it has to join again with a new token."
+        " In a container, mount a volume at this path. The agent itself needs 3 MB,"
+        " including 2 MB for the logs of finished workloads and 128 KB as a reserve for a full disk."
+        " It writes to the directory only when something changes",
+        related="the private directories of workloads are in this directory too; see SWARM_MAX_STORAGE_GB",
         flag="--data-dir", is_path=True,
-        default_shown="/data in a container that has it; else /var/lib/swarmlet for root; "
-        "else ~/.local/state/swarmlet",
+        default_shown="/data if it exists in a container;"
+        " otherwise /var/lib/swarmlet for root, ~/.local/state/swarmlet for other users",
     ),
     Setting(
         "run_as", parse.optional(parse.user(), "none"), None,
-        "the user that an agent changes to when you start it as root, as UID or UID:GID",
-        "leave it as the image sets it. Before the change the agent reads the token file, gives the data"
-        " directory to that user and takes the group of the container engine's socket. With none the agent"
-        " stays root and gives each process workload a user and a cgroup of its own. It has no effect on an"
-        " agent that you start as another user",
-        related="the agent gives files of root in SWARM_DATA_DIR to this user",
+        "the user that the agent switches to when you start it as root, as UID or UID:GID",
+        "keep the value that the image sets. Before it switches, the agent reads the token file, makes"
+        " that user the owner of the data directory, and joins the group of the container engine's socket."
+        " With none, the agent stays root and gives each process workload a separate user and cgroup."
+        " The setting has no effect unless you start the agent as root",
+        related="the agent makes this user the owner of root's files in SWARM_DATA_DIR",
         default_shown="none; 10001:10001 in the image",
     ),
     Setting(
         "cluster", parse.peer(), None,
         "the address of a coordinator",
-        "you rarely need it: the join token holds addresses. Set it when this device reaches the "
-        "coordinator at another address",
+        "you rarely need it, because the join token contains the coordinator's addresses."
+        " Set it if this device reaches the coordinator at a different address",
         related="without a port the agent uses SWARM_DISCOVERY_PORT",
         flag="--cluster", default_shown="from the token",
     ),
     Setting(
         "discovery_port", parse.port(), "7946",
-        "the cluster's port: TCP to the coordinator, UDP between members",
-        "change it only together with the coordinator's STRATOSWARM_PORT. Docker Swarm uses 7946 too. If it "
-        "is taken, the agent uses a free port for UDP",
-        related="the agent uses it for every address without a port, such as SWARM_CLUSTER",
+        "the cluster's port: TCP to the coordinator, UDP between nodes",
+        "change it only together with the coordinator's STRATOSWARM_PORT. Docker Swarm uses 7946 too."
+        " If the port is in use, the agent picks a free port for UDP",
+        related="the agent uses this port for every address that has no port, such as SWARM_CLUSTER",
         flag="--discovery-port",
     ),
     Setting(
         "bind_interface", parse.optional(parse.interface(), "any"), None,
         "the network interface that the agent uses to reach the cluster",
-        "set it on a device with several networks of which one leads to the cluster. Without it the routing "
-        "table decides",
+        "set it if the device is on several networks and only one of them reaches the cluster."
+        " By default the routing table decides",
         related="the local API always stays on loopback",
         flag="--bind-interface", default_shown="any",
     ),
     Setting(
         "api_port", parse.port(free=True), "8080",
         "the TCP port of the local API: /health, /cluster/status, /metrics",
-        "it listens on loopback only. A port that you choose must be free; by default the agent picks"
-        " another free port when 8080 is taken, and logs it. The agent of `stratoswarm up` also does so when"
-        " a workload needs 8080",
+        "the local API listens on loopback only. If you set a port, it must be free."
+        " By default the agent picks another free port when 8080 is in use, and logs its choice."
+        " The agent of `stratoswarm up` also moves to another port when a workload needs 8080",
         related="must differ from SWARM_METRICS_PORT",
         flag="--api-port",
     ),
     Setting(
         "metrics_port", parse.optional(parse.port(free=True), "off"), "off",
         "a TCP port on loopback that serves only /metrics",
-        "the usual port is 9090. Leave it off when your collector can read /metrics of the local API",
+        "the usual port is 9090. Leave it off if your metrics collector can read /metrics from the local API",
         related="must differ from SWARM_API_PORT",
         flag="--metrics-port",
     ),
     Setting(
         "max_memory_mb", parse.optional(parse.whole(16, 16_000_000, "megabytes (10^6 bytes)"), "none"), None,
         "the memory limit for all workloads together",
-        "leave about 150 MB for the system and the agent. It limits each workload and their sum; the "
-        "cluster places work that does not fit on another node or lets it wait. A workload without --memory "
-        "counts as an eighth of it and may use what the others leave free",
-        related="where the kernel cannot limit the sum, the agent measures it and kills a replica",
+        "leave about 150 MB for the system and the agent. The limit applies to each workload and to their"
+        " total. A workload that does not fit is placed on another node, or waits. For placement, a workload"
+        " without --memory counts as an eighth of the limit; it may use whatever the others leave free",
+        related="if the kernel cannot limit the total,"
+        " the agent measures it and kills a replica at the limit",
         flag="--max-memory-mb", default_shown="none",
     ),
     Setting(
         "max_cpu_cores", parse.optional(parse.decimal(0.1, 4096, "cores"), "none"), None,
         "the CPU limit for all workloads together, in cores",
-        "for a laptop that you work on, half of its cores is a good value; 0.5 is half a core. More cores "
-        "than the device has set no limit. A workload without --cpu counts as an eighth of it and may use "
-        "what the others leave free",
+        "on a laptop that you work on, half of the cores is a good value; 0.5 is half a core."
+        " A value above the device's number of cores means no limit. For placement, a workload without --cpu"
+        " counts as an eighth of the limit; it may use whatever the others leave free",
         flag="--max-cpu-cores", default_shown="none",
     ),
     Setting(
         "max_storage_gb",
         parse.optional(parse.decimal(0.1, 1_000_000, "gigabytes (10^9 bytes)"), "none"), None,
         "the disk space limit for the private directories of all workloads together",
-        "keep a tenth of the disk free: a full one stops workloads, and SD cards wear faster when full",
+        "keep a tenth of the disk free: a full disk stops workloads, and SD cards wear faster when full",
         related="these directories are in SWARM_DATA_DIR",
         flag="--max-storage-gb", default_shown="none",
     ),
     Setting(
         "readable_dirs", parse.directories(32), None,
         "additional host directories that process workloads may read and run programs from",
-        "without it they read the system's directories (/usr, /etc, /opt and the like), their own "
-        "directory, and the program that you start with its installation or virtual environment. Name here "
-        "the directories of other scripts, data and models, such as /home/pi/garden,/srv/models. Workloads "
-        "cannot change files in them. Name no directory that holds secrets; data directories of agents and "
-        "coordinators stay closed down to three levels below it",
-        related="an agent that runs as root gives each workload a user of its own, so every user must be "
-        "able to read the files",
+        "by default, process workloads can read the system directories (/usr, /etc, /opt and similar),"
+        " their own directory, and the program that they run, with its installation or virtual environment."
+        " List the directories of other scripts, data and models here, such as /home/pi/garden,/srv/models."
+        " Workloads cannot change files in them. Do not list a directory that contains secrets."
+        " The data directories of agents and coordinators stay hidden if they are at most three levels"
+        " below a listed directory",
+        related="if the agent runs as root, workloads have separate users, so all users need read access",
         is_path=True, default_shown="none",
     ),
     Setting(
         "host_ports", parse.ports(32), None,
         "the host ports that containers may open",
-        "by default containers are reachable only at published ports. A workload with  host: 80  runs only"
-        " on nodes that allow port 80 here, such as 80,8000-8010",
+        "by default containers are reachable only at published ports. A workload with  host:"
+        " 80  runs only on nodes that list port 80 in this setting, such as 80,8000-8010",
         default_shown="none",
     ),
     Setting(
         "direct_port", parse.optional(parse.port(), "off"), "off",
-        "a TCP port at which other nodes of the cluster may connect to this one",
-        "without it, connections between workloads on two nodes pass through the coordinator. One of the two"
-        " nodes needs it, such as 7948; both authenticate with their certificates",
+        "a TCP port for direct connections from other nodes of the cluster",
+        "by default, connections between workloads on different nodes are relayed through the coordinator."
+        " For a direct connection, set a port such as 7948 on one of the two nodes;"
+        " both nodes authenticate with their certificates",
         related="the port opens once a workload on this node uses service names",
     ),
     Setting(
         "devices", parse.devices(), None,
         "the devices that workloads may use: sensors, pins, adapters, cameras",
-        "such as i2c,gpio, or zigbee=/dev/serial/by-id/usb-Stick for one that you name yourself. A workload "
-        "that asks for a device can use its files below /dev, and no others. i2c alone means every I2C bus, "
-        "i2c=/dev/i2c-1 one of them. An agent in a container needs them too: --device /dev/i2c-1",
-        related="the node's token has to allow device",
+        "for example i2c,gpio, or zigbee=/dev/serial/by-id/usb-Stick to give a device your own name."
+        " A workload that requests a device can use only that device's files in /dev."
+        " i2c alone means every I2C bus, and i2c=/dev/i2c-1 means one bus."
+        " If the agent runs in a container, pass the devices to that container too: --device /dev/i2c-1",
+        related="the node's join token must include --allow device",
         default_shown="none",
     ),
     Setting(
         "folders", parse.folders(), None,
-        "folders that containers may use, in addition to those of `swarmlet share`",
-        "use it where a file sets up the device, such as films=/srv/films,papers=/home/ana/papers:ro. A "
-        "container that asks for films finds that folder, with the rights that its user has there; with :ro "
-        "it can only read. An agent in a container does not need the folders itself: name their paths on the "
-        "device",
+        "host folders that containers may mount, in addition to those shared with `swarmlet share`",
+        "use it if you configure the node from a file, for example"
+        " films=/srv/films,papers=/home/ana/papers:ro. A container that mounts films gets that folder,"
+        " with the permissions of the container's user; with :ro it can only read. If the agent runs in a"
+        " container, specify the paths on the host; you do not need to mount them into the agent's container",
         default_shown="none",
     ),
     Setting(
         "privileged", parse.truth(), None,
-        "whether administrators of the cluster may run privileged containers here",
-        "such a container can do anything on this device. `swarmlet privileged on` allows the same, unless "
-        "this setting is false. No token and no command of the cluster can allow it",
+        "whether administrators of the cluster may run privileged containers on this node",
+        "a privileged container can do anything on this device."
+        " `swarmlet privileged on` has the same effect as true, unless this setting is false."
+        " Only the node's owner can allow privileged containers: a join token or a cluster command cannot",
         default_shown="as set with `swarmlet privileged`; otherwise false",
     ),
     Setting(
         "docker_host", parse.engine(), "auto",
         "the unix socket of the container engine",
-        "with auto it is the first of Docker's and Podman's usual sockets; with off the agent refuses "
-        "container workloads. It also refuses a TCP address: an engine on a network gives this machine to "
-        "everybody who reaches it",
+        "with auto the agent uses the first of Docker's and Podman's usual sockets;"
+        " with off it refuses container workloads."
+        " A TCP address is not accepted, because anybody who can reach such an engine controls this machine",
         flag="--docker-host",
     ),
     Setting(
         "tls_enabled", parse.truth(), "true",
         "kept for compatibility: the connection to the cluster is always TLS 1.3",
-        "leave it on. The agent accepts false only for a coordinator on this machine, and uses TLS there "
-        "too: there is no mode without it",
+        "leave it on. The agent accepts false only for a coordinator on this machine, and still uses TLS:"
+        " there is no unencrypted mode",
         related="with false the agent refuses every SWARM_CLUSTER that is not loopback",
     ),
     Setting(
         "auth_token_file", parse.path("file"), None,
-        "the path of a file that holds the join token",
-        "use it for Docker and Kubernetes secrets. The agent reads the file only while the device has no "
-        "identity. It refuses a file that other users can write, and warns of one that they can read. There "
-        "is no variable for the token itself: other programs inherit, list and log an environment",
+        "the path of a file that contains the join token",
+        "use it for Docker and Kubernetes secrets. The agent reads the file only until the device has"
+        " joined. It refuses a file that other users can write, and warns if they can read it. There is no"
+        " variable for the token itself, because other programs inherit, list and log environment variables",
         flag="--token-file", is_path=True, default_shown="none",
     ),
     Setting(
         "allow_exec", parse.truth(), None,
         "whether the cluster's operators may run commands and copy files inside the workloads on this node",
-        "with true, stratoswarm exec, cp and run --like work here. They can do what the workload may do, and "
-        "nothing more. The coordinator records each use. Without this setting they work if the device joined "
-        "with a token that allowed exec, as the node of stratoswarm up does",
+        "with true, stratoswarm exec, cp and run --like work on this node, with the same permissions as"
+        " the workload. The coordinator records each use. If unset, these commands work if the device joined"
+        " with a token that allowed exec, as the node of stratoswarm up does",
         default_shown="what the join token allowed",
     ),
     Setting(
         "metered", parse.choice(("auto", "yes", "no")), "auto",
         "whether this node's connection is metered (billed by usage, or capped)",
-        "with auto the agent asks NetworkManager, and detects mobile modems and phones. With yes, other"
-        " nodes get new workloads first, and nothing moves here automatically",
+        "with auto the agent asks NetworkManager, and detects mobile modems and tethered phones."
+        " With yes, the cluster prefers other nodes for new workloads,"
+        " and does not move workloads to this node automatically",
     ),
     Setting(
         "cloud", parse.choice(("auto", "off", *PROVIDERS)), "auto",
@@ -299,15 +305,16 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "cloud_metadata", parse.peer(), "169.254.169.254",
         "the address of the provider's metadata service",
-        "you rarely need it: set it on a machine that has only IPv6, as [fd00:ec2::254] on AWS",
+        "you rarely need it: set it on an IPv6-only machine, for example to [fd00:ec2::254] on AWS",
         related="without a port the agent uses 80",
     ),
     Setting(
         "low_data", parse.choice(("auto", "true", "false"), {"yes": "true", "no": "false"}), "auto",
         "whether this node runs in low-data mode, which uses under 1 MB a day when idle",
-        "the node then sends one heartbeat a minute and does not gossip, and its loss is noticed after 5 "
-        "minutes. With auto the label swarmlet/low-data decides, and without that label a metered connection",
-        related="SWARM_METERED says whether the connection is metered",
+        "the node then sends one heartbeat a minute and does not gossip, so the cluster"
+        " needs 5 minutes to notice that it is offline. With auto, the label swarmlet/low-data decides;"
+        " without that label, the mode is on if the connection is metered",
+        related="SWARM_METERED sets whether the connection is metered",
     ),
     Setting(
         "updates", parse.truth(), "true",
@@ -319,7 +326,8 @@ SETTINGS: tuple[Setting, ...] = (
     Setting(
         "update_keys", parse.public_keys(8), None,
         "the signing keys that this agent trusts for updates",
-        "set it when you sign with another key than before: each .sig file names its key",
-        default_shown="the key of the program's builder, and those that the cluster named at the join",
+        "set it if you sign releases with a new key; each .sig file contains the public key that signed it",
+        default_shown="the key that this binary was built with,"
+        " and the keys that the cluster sent at the join",
     ),
 )  # fmt: skip

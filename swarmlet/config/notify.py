@@ -116,7 +116,7 @@ class Watchdog:
         if fed:
             self._notifier.alive()
         elif self._fed:
-            _log.error("the link's thread hangs; the watchdog is not fed until it continues")
+            _log.error("the network thread is stuck; the systemd watchdog is not reset until it continues")
         self._fed = fed
 
 

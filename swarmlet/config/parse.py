@@ -87,7 +87,7 @@ def decimal(low: float, high: float, noun: str) -> Parser:
 
     def read(text: str) -> float:
         if re.match(_WITH_COMMA, text):
-            raise NotAcceptedError(f"write it with a point: {text.replace(',', '.')}")
+            raise NotAcceptedError(f"use a decimal point: {text.replace(',', '.')}")
         if not re.match(_DECIMAL, text):
             raise NotAcceptedError(_without_unit(text, noun))
         return _bounded(float(text), low, high)
@@ -98,7 +98,7 @@ def decimal(low: float, high: float, noun: str) -> Parser:
 def _bounded(value: _Number, low: _Number, high: _Number) -> _Number:
     if low <= value <= high:
         return value
-    raise NotAcceptedError(f"the nearest is {low if value < low else high}")
+    raise NotAcceptedError(f"the nearest valid value is {low if value < low else high}")
 
 
 def in_units(text: str, units: Mapping[str, float]) -> float | None:
@@ -133,7 +133,7 @@ def port(*, free: bool = False) -> Parser:
             raise NotAcceptedError
         return int(text)
 
-    return Parser("a port, 1 to 65535" + (", or 0 for any free one" if free else ""), read)
+    return Parser("a port, 1 to 65535" + (", or 0 for any free port" if free else ""), read)
 
 
 def choice(names: tuple[str, ...], aliases: Mapping[str, str] | None = None) -> Parser:
@@ -155,7 +155,7 @@ def user() -> Parser:
     def read(text: str) -> str:
         match = re.match(_USER, text)
         if match is None:
-            raise NotAcceptedError("give numbers: id -u NAME and id -g NAME print them")
+            raise NotAcceptedError("use numeric ids: id -u NAME and id -g NAME print them")
         uid, gid = int(match[1]), int(match[2] or match[1])
         if uid == 0:
             raise NotAcceptedError("0 is root; leave it unset to stay root")
@@ -163,7 +163,7 @@ def user() -> Parser:
             raise NotAcceptedError
         return f"{uid}:{gid}"
 
-    return Parser("a user as UID or UID:GID, in numbers and not 0", read)
+    return Parser("a numeric UID or UID:GID other than 0", read)
 
 
 def truth() -> Parser:
@@ -186,9 +186,9 @@ def node_name() -> Parser:
         if is_node_name(name):
             return name
         valid = to_node_name(text)
-        raise NotAcceptedError(f"{valid} would do" if valid else "")
+        raise NotAcceptedError(f"try {valid}" if valid else "")
 
-    return Parser("a name of 1 to 63 letters a-z, digits and inner hyphens", read)
+    return Parser("a name of 1 to 63 letters a-z, digits and hyphens, with no hyphen at either end", read)
 
 
 def interface() -> Parser:
@@ -196,7 +196,7 @@ def interface() -> Parser:
 
     def read(text: str) -> str:
         if is_ip(text):
-            raise NotAcceptedError("this is an address; give the name of the interface that has it")
+            raise NotAcceptedError("this is an IP address; use the name of its interface instead")
         if not re.match(_INTERFACE, text):
             raise NotAcceptedError
         return text
@@ -209,9 +209,9 @@ def path(noun: str) -> Parser:
 
     def read(text: str) -> str:
         if not text or "\x00" in text or len(text) > 4096:
-            raise NotAcceptedError("it is empty" if not text else "")
+            raise NotAcceptedError("the value is empty" if not text else "")
         if match := re.search(_VARIABLE, text):
-            raise NotAcceptedError(f"the program does not replace {match[0][:40]}: write the path out")
+            raise NotAcceptedError(f"{match[0][:40]} is not expanded: write the full path")
         return text
 
     return Parser(f"the path of a {noun}", read)
@@ -221,9 +221,7 @@ def rooted(value: object) -> None:
     """Refuse a path, or one of several, that depends on the directory in which the program starts."""
     for entry in value if isinstance(value, tuple) else (value,):
         if isinstance(entry, str) and entry != "-" and not entry.startswith(("/", "~")):
-            raise NotAcceptedError(
-                "it would depend on the directory in which you start the program: begin it with /"
-            )
+            raise NotAcceptedError("a relative path is not allowed: start the path with /")
 
 
 def directories(most: int) -> Parser:
@@ -235,10 +233,12 @@ def directories(most: int) -> Parser:
         if not all(parts) or len(parts) > most:
             raise NotAcceptedError
         if any(not part.strip("/.") for part in parts):
-            raise NotAcceptedError("name the directories that are needed, not all of the machine")
+            raise NotAcceptedError(
+                "specify only the directories that workloads need, not the whole file system"
+            )
         return tuple(directory.read(part) for part in parts)
 
-    return Parser(f"1 to {most} paths of directories, with commas between them", read)
+    return Parser(f"1 to {most} directory paths, separated by commas", read)
 
 
 def ports(most: int) -> Parser:
@@ -259,7 +259,7 @@ def ports(most: int) -> Parser:
             ranges.append((low, high))
         return tuple(ranges)
 
-    return Parser("ports or ranges of them, such as 80,8000-8010", read)
+    return Parser("ports or port ranges, such as 80,8000-8010", read)
 
 
 def devices() -> Parser:
@@ -271,23 +271,25 @@ def devices() -> Parser:
             raise NotAcceptedError(f"the limit is {lent.MOST}")
         return tuple(dict.fromkeys(entries))
 
-    return Parser(f"{', '.join(lent.USUAL)} or NAME=/dev/PATH, with commas between them", read)
+    return Parser(f"{', '.join(lent.USUAL)} or NAME=/dev/PATH, separated by commas", read)
 
 
 def _device(name: str, path: str) -> lent.Listed:
     if name.startswith("/dev/"):
-        raise NotAcceptedError(f"name it: {lent.name_of(name) or 'NAME'}={name}")
+        raise NotAcceptedError(f"give the device a name: {lent.name_of(name) or 'NAME'}={name}")
     name = name.lower()
     if not re.match(lent.NAME, name):
-        raise NotAcceptedError("a name has lowercase letters, digits and inner hyphens" if name else "")
+        raise NotAcceptedError(
+            "a name may contain only lowercase letters, digits and inner hyphens" if name else ""
+        )
     if not path:
         if name not in lent.USUAL:
             suggestion = near_miss(name, tuple(lent.USUAL))
-            raise NotAcceptedError(suggestion or f"{name} needs its path: {name}=/dev/ttyUSB0")
+            raise NotAcceptedError(suggestion or f"{name} needs a path, such as {name}=/dev/ttyUSB0")
         return lent.Listed(name)
     root, _, below = path.partition("/dev/")
     if root or {"", ".", ".."} & {*below.split("/")} or not path.isprintable():
-        raise NotAcceptedError(f"the path of {name} has to lead to something below /dev")
+        raise NotAcceptedError(f"the path of {name} must be inside /dev")
     return lent.Listed(name, path)
 
 
@@ -299,18 +301,20 @@ def folders() -> Parser:
         if len(entries) > MOST_FOLDERS:
             raise NotAcceptedError(f"the limit is {MOST_FOLDERS}")
         if len({entry.name for entry in entries}) < len(entries):
-            raise NotAcceptedError("two folders have one name")
+            raise NotAcceptedError("two folders have the same name")
         return tuple(entries)
 
-    return Parser("NAME=/PATH or NAME=/PATH:ro, with commas between them", read)
+    return Parser("NAME=/PATH or NAME=/PATH:ro, separated by commas", read)
 
 
 def _folder(name: str, path: str) -> ListedFolder:
     if not re.match(lent.NAME, name):
-        raise NotAcceptedError("a name has lowercase letters, digits and inner hyphens: films=/srv/films")
+        raise NotAcceptedError(
+            "a name may contain only lowercase letters, digits and inner hyphens: films=/srv/films"
+        )
     read_only, path = path.endswith(":ro"), path.removesuffix(":ro").rstrip("/") or "/"
     if not path.startswith("/") or {"", ".", ".."} & {*path[1:].split("/")} - {""} or not path.isprintable():
-        raise NotAcceptedError(f"{name} needs the whole path of its folder: {name}=/srv/{name}")
+        raise NotAcceptedError(f"{name} needs an absolute path, such as {name}=/srv/{name}")
     if closed := why_closed(path):
         raise NotAcceptedError(f"{path} cannot be shared: {closed}")
     return ListedFolder(name, path, read_only)
@@ -321,7 +325,7 @@ def peer() -> Parser:
 
     def read(text: str) -> str:
         if "://" in text:
-            raise NotAcceptedError("leave the scheme out: HOST:PORT")
+            raise NotAcceptedError("omit the scheme: HOST:PORT")
         try:
             address = parse_address(text, 0)
         except ValueError as fault:
@@ -343,11 +347,11 @@ def peers(most: int) -> Parser:
         addresses = tuple(parser.read(part) for part in parts)
         if any(str(address).startswith(_NOWHERE) for address in addresses):
             raise NotAcceptedError(
-                "no node can reach that address: leave it unset, or name this machine's address"
+                "no node can reach that address: leave the setting unset, or use this machine's address"
             )
         return addresses
 
-    return Parser(f"1 to {most} of HOST:PORT or HOST, with commas between them", read)
+    return Parser(f"1 to {most} addresses (HOST:PORT or HOST), separated by commas", read)
 
 
 def local_ip() -> Parser:
@@ -371,10 +375,10 @@ def listener(port: int) -> Parser:
         except ValueError:
             raise NotAcceptedError from None
         if not is_ip(address.host):
-            raise NotAcceptedError(f"write the address to listen on: 0.0.0.0:{address.port} for all")
+            raise NotAcceptedError(f"use an IP address, such as 0.0.0.0:{address.port} for all addresses")
         return str(address)
 
-    return Parser(f"an IP address of this machine with or without a port ({port})", read)
+    return Parser(f"an IP address of this machine, optionally with a port (default {port})", read)
 
 
 def networks(most: int) -> Parser:
@@ -391,10 +395,10 @@ def networks(most: int) -> Parser:
         except ValueError as fault:
             raise NotAcceptedError(str(fault) if "host bits" in str(fault) else "") from None
         if any(network.prefixlen == 0 for network in allowed):
-            raise NotAcceptedError("that is everybody")
+            raise NotAcceptedError("that network includes every address")
         return tuple(map(str, allowed))
 
-    return Parser(f"1 to {most} addresses or networks such as 10.0.0.5/32, with commas between them", read)
+    return Parser(f"1 to {most} addresses or networks such as 10.0.0.5/32, separated by commas", read)
 
 
 def public_keys(most: int) -> Parser:
@@ -406,7 +410,7 @@ def public_keys(most: int) -> Parser:
             raise NotAcceptedError
         return keys
 
-    return Parser(f"1 to {most} keys of 64 hexadecimal digits, with commas between them", read)
+    return Parser(f"1 to {most} keys of 64 hexadecimal digits, separated by commas", read)
 
 
 def header() -> Parser:
@@ -429,7 +433,8 @@ def engine() -> Parser:
         if text.startswith(("tcp://", "http://", "https://", "ssh://")):
             # Worms spread from host to host through open engine ports; no option may lead to such a port.
             raise NotAcceptedError(
-                "an engine on a network is not allowed: everybody who reaches it owns the machine"
+                "a container engine on a network address is not allowed:"
+                " anybody who can reach it controls the machine"
             )
         bare = text.removeprefix("unix://")
         if not bare.startswith("/") or "\x00" in bare or len(bare) > 107:

@@ -20,7 +20,7 @@ read them from the coordinator: `stratoswarm nodes logs NODE`, with `--follow`, 
 ## Node conditions
 
 `stratoswarm nodes ls` shows these conditions beside a node's state, and `stratoswarm nodes inspect` explains them. On the node `swarmlet health` shows more.
-Workloads on the node keep running. A service moves only if its new replica may run beside the old one, and does not move back automatically.
+Workloads on the node keep running. A service moves to another node only if its new replica can run at the same time as the old one, and does not move back automatically.
 """
 
 _INTRODUCTION = """\
@@ -28,16 +28,16 @@ _INTRODUCTION = """\
 
 `make docs` writes this page from the tables in `swarmlet/config/` and `swarmlet/model/classification.py`: edit those.
 
-You can give every setting in three places. **A flag wins over the environment, the environment over the file, and the
-file over the default.** `swarmlet config show --origin` prints each setting, its value and where it came from. If values are wrong, the program
+You can give every setting in three places. **A flag overrides the environment, the environment overrides the file, and the
+file overrides the default.** `swarmlet config show --origin` prints each setting, its value and where it came from. If values are invalid, the program
 lists all of them in one `SWL-401` and does not start.
 
 - **Variables**: an empty variable counts as not set. The program removes one pair of quotation marks, spaces around a value and a comment after it, because
-  `docker run --env-file` keeps them. A path begins with `/` or `~`; `$HOME` and the like do not work.
+  `docker run --env-file` keeps them. A path begins with `/` or `~`; variables such as `$HOME` are not expanded.
 - **Misspelled variables**: the program refuses a variable that begins with `SWARM_` and closely resembles a setting, and warns about others. It ignores the variables
   that Kubernetes sets in a pod for a Service named `swarm...`.
-- **The configuration file** is TOML, with one `name = value` a line. The names are those of the variables in lowercase, without the prefix. The program refuses
-  unknown names. `--config PATH` names a file; without it the program reads the default file if it exists.
+- **The configuration file** is TOML, with one `name = value` per line. The names are those of the variables in lowercase, without the prefix. The program refuses
+  unknown names. `--config PATH` specifies the file; without that option the program reads the default file if it exists.
 - **Encodings**: files are UTF-8 or UTF-16 (which Windows calls Unicode), with any line endings.
 - **Sizes** are decimal: a megabyte is 10^6 bytes, a gigabyte 10^9.
 """
@@ -45,20 +45,20 @@ lists all of them in one `SWL-401` and does not start.
 _TOKENS = """\
 ## The join token
 
-There is **no variable for a token**, only for the file that holds it: every child process inherits an environment, `/proc` and
-`docker inspect` list it, and programs log it. The agent refuses `SWARM_TOKEN` and the like, and never shows their value. It checks who may use the token's file
+There is **no variable for a token**, only for the file that contains it. Environment variables are not secret: child processes inherit them, `/proc` and
+`docker inspect` list them, and programs log them. The agent refuses `SWARM_TOKEN` and the like, and never shows their value. It checks the permissions of the token file
 (`SWARM_AUTH_TOKEN_FILE`, `--token-file`, `-` for standard input):
 
-| other users may | the agent |
+| other users can | the agent |
 |---|---|
-| do nothing | reads it |
-| read it | reads it and warns; Docker and Kubernetes secrets are like this |
-| write it | refuses it (`SWL-113`): whoever can write it chooses the cluster |
+| not access the file | reads the file |
+| read the file | reads the file and warns; this is usual for Docker and Kubernetes secrets |
+| write the file | refuses the file (`SWL-113`), because they could make the device join another cluster |
 
-You can save the token with text around it: quotation marks, a comment, the whole command, line breaks of a terminal or a mail. If the file holds two tokens, put `#`
+The file may have other text around the token: quotation marks, a comment, the whole join command, or line breaks added by a terminal or an email. If the file contains two tokens, put `#`
 before the one that you do not want; otherwise `SWL-126` names their lines.
 
-The agent follows symbolic links, because Kubernetes' secrets are links. It does not read the file any more when the device has its identity.
+The agent follows symbolic links, because Kubernetes' secrets are links. Once the device has joined, the agent no longer reads the file.
 """
 
 _PLACES = """\
@@ -66,13 +66,13 @@ _PLACES = """\
 
 | port | protocol | who listens | when |
 |---|---|---|---|
-| 7946 | TCP | the coordinator: joining, heartbeats, work, logs; the agent for new devices, by HTTPS | always; nodes connect to it |
-| 7946 | UDP | the coordinator and each agent, at one address of theirs: members' gossip | unless `STRATOSWARM_GOSSIP_MS=off` |
+| 7946 | TCP | the coordinator: joining, heartbeats, workloads, logs; downloads of the agent for new devices, over HTTPS | always; nodes connect to it |
+| 7946 | UDP | the coordinator and each agent, on one of their addresses: gossip between nodes | unless `STRATOSWARM_GOSSIP_MS=off` |
 | 7946 | UDP, only broadcasts and multicasts | the coordinator: devices on its networks that look for a cluster | unless `STRATOSWARM_ANNOUNCE=false` |
 | 5353 | UDP | the coordinator, and a device while it looks for a cluster: mDNS | likewise |
 | 8080 | TCP | the agent on loopback: `/health`, `/cluster/status`, `/metrics` | always |
 | 9090 | TCP | the agent on loopback: `/metrics` alone | with `SWARM_METRICS_PORT=9090` |
-| 7947 | UDP | several coordinators: a new address of another one, by broadcast | while one of them is missing |
+| 7947 | UDP | several coordinators: broadcasts to find a coordinator's new address | while a coordinator is unreachable |
 | 7947 | TCP | the coordinator: users and programs on other machines, over HTTPS | with `STRATOSWARM_API=0.0.0.0` |
 | 7947 | TCP | the coordinator on loopback: logins of this machine's users | after `sudo stratoswarm up --at-boot` |
 | 443 | TCP | the coordinator: the same service as on 7946 | with `STRATOSWARM_SECOND_PORT=443` |
@@ -81,9 +81,9 @@ _PLACES = """\
 | published ones | TCP, UDP | the agent: [clients of its replicas](../concepts/ports.md#open-the-port-on-the-node-too) | with the permission `ports` |
 | free ones | TCP | the agent on loopback: [the names of processes](../concepts/names.md#connect-from-a-process) | while such a process runs |
 
-If a default port is taken, the program uses a free one and logs it. A port that you chose must be free (`SWL-304`).
-The agent of `stratoswarm up` gives 8080 up to a workload that publishes it or listens on it, unless you chose that port; `swarmlet status` shows
-the new one. Any other node keeps 8080. `8080:80` then opens at the coordinator's machine, and not on that node.
+If a default port is in use, the program picks a free port and logs it. A port that you chose must be free (`SWL-304`).
+The agent of `stratoswarm up` moves to another port if a workload publishes 8080 or listens on it, unless you set 8080 explicitly; `swarmlet status` shows
+the new port. Agents on other nodes keep port 8080, so `8080:80` opens only on the coordinator's machine, and not on those nodes.
 In a bridged container you cannot publish port 8080, because the agent listens on loopback inside the container: run
 `docker exec swarmlet /swarmlet health`, or use `--network host`.
 
@@ -91,19 +91,19 @@ In a bridged container you cannot publish port 8080, because the agent listens o
 
 | mount | for |
 |---|---|
-| `-v /opt/swarmlet/data:/data` | the node's identity and journal; without it the node must join again with a new token |
+| `-v /opt/swarmlet/data:/data` | the node's identity and its saved list of workloads; without this mount the node must join again with a new token |
 | `-v /opt/swarmlet/config:/config` | `/config/swarmlet.toml` |
-| `-v /var/run/docker.sock:/var/run/docker.sock` | container workloads; without it only process workloads run |
-| `-v /dev/shm:/dev/shm` | secrets for container workloads, which the engine finds there |
+| `-v /var/run/docker.sock:/var/run/docker.sock` | container workloads; without this mount only process workloads run |
+| `-v /dev/shm:/dev/shm` | passing secrets to container workloads |
 """
 
 _CONTAINER = """\
-On btrfs a snapshot shares the blocks that are kept for a full disk. If that disk fills up then, a node cannot save its journal or a new certificate, and a
-coordinator stops until there is room: give their data directories a subvolume without snapshots.
+On btrfs, put the data directories in a subvolume without snapshots. Swarmlet reserves some blocks in case the disk fills up, but a snapshot makes that reserve useless.
+With a full disk, a node then cannot save its list of workloads or a new certificate, and a coordinator stops until there is free space.
 
 ## Stored formats
 
-A newer version opens everything that an older one stored. An older version refuses a newer database (`SWL-609`) and a newer backup (`SWL-620`).
+A newer version can read everything that an older version stored. An older version refuses a newer database (`SWL-609`) and a newer backup (`SWL-620`).
 Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call themselves 0.1.0, and `32b09f17` is 0.2.0.
 
 | what | format | since |
@@ -125,7 +125,7 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 | a service of `--at-boot`: its file of settings, and the first comment of its unit or script | 1 | `32b09f17` |
 | updates of a program: `programs/state.json`; the signed description of a program: `FILE.sig` | 1 | `32b09f17`; an older version does not read them |
 | which restore a cluster comes from, which one outranks it, and whether it is a test restore: `restores.json` | 1 | `32b09f17`; an older coordinator does not read it |
-| the disks of shared folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
+| the disks of host folders: `folders-known/` | 1 | 0.3.0; an older agent does not read it |
 | what was deployed to a file that a service writes to: `deployed` in its volume | 1 | 0.3.0; an older agent gets no such volume |
 | what was deployed to a folder: `deployed` beside its volume, `.swarmlet-deployed` in a backup | 1 | 0.3.0; an older agent restores it as a file of the volume |
 | the paths that a node may mount in place: `in-place/` | 1 | 0.3.0; an older agent does not read it |
@@ -147,9 +147,9 @@ Versions are named by their commits here: `c0fc4cf` and `83b5fb21` both call the
 
 ## In a container
 
-The agent starts as root to read the token file, to take over `/data` and to learn the group of the engine's socket. Then it changes to the user in
-`SWARM_RUN_AS` permanently. If you take capabilities away from the container, leave it `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID` for that.
-The agent keeps `NET_BIND_SERVICE` alone, for [published ports below 1024](../concepts/ports.md#ports-below-1024).
+The agent starts as root to read the token file, to change the owner of `/data` and to find the group of the container engine's socket. Then it switches to the user in
+`SWARM_RUN_AS` permanently. If you drop capabilities from the container, keep `CHOWN`, `DAC_OVERRIDE`, `SETGID` and `SETUID`, which these steps need.
+Afterwards the agent keeps only `NET_BIND_SERVICE`, for [published ports below 1024](../concepts/ports.md#ports-below-1024).
 If you start it with `--user 1234`, `/data` and the token file must belong to that user, and to use the engine's socket the container needs `--group-add`.
 The agent warns at each start, and in `swarmlet status`, if the data directory is not a volume or is in memory.
 
@@ -157,85 +157,85 @@ The agent warns at each start, and in `swarmlet status`, if the data directory i
 
 | exit | when | would a restart help |
 |---|---|---|
-| 0 | the agent works, or it is starting, joining or cut off from its cluster (*degraded*) | no: it tries again by itself |
-| 1 | a part is failing, or no agent answers within 5 s | perhaps |
+| 0 | the agent works, or it is starting, joining or cut off from its cluster (*degraded*) | no: the agent retries automatically |
+| 1 | a part is failing, or the agent does not respond within 5 s | perhaps |
 
 If a join fails, the container exits with the exit code of the error, and `--restart unless-stopped` tries again. On `docker stop` the agent leaves containers running, asks
 processes to exit and kills them after at most 8 s, so that it exits within Docker's 10 s.
 
 ## Container engines
 
-A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. It uses the first socket that its user may use: Docker's, Podman's
-(`systemctl enable --now podman.socket`), then the rootless ones of its own user in `/run/user/UID`. `SWARM_DOCKER_HOST` names another.
+A node runs containers with Docker 17.06 or Podman 4.3, or newer ones. The agent uses the first socket that its user can access: Docker's, Podman's
+(`systemctl enable --now podman.socket`), then the rootless sockets of its user in `/run/user/UID`. To use another socket, set `SWARM_DOCKER_HOST`.
 The engine may start after the agent, stop, or be updated: the cluster notices within seconds, and places pending workloads. Once the agent has used an
-engine, it switches to another one only after its own restart. `swarmlet status` says why it cannot use one.
-With an engine whose API is newer than 1.51 (Docker 28.5), the agent uses 1.51, or the engine's oldest supported version if that is newer. `doctor`, the agent's start and `why` say so, and name an
+engine, it switches to another one only after its own restart. `swarmlet status` shows why the agent cannot use an engine.
+With an engine whose API is newer than 1.51 (Docker 28.5), the agent uses 1.51, or the engine's oldest supported version if that is newer. `doctor`, the agent's start and `why` report this, and also report an
 engine that is too old.
 
-**User**: a container runs as the user of its image. If that is root, or the image names none, it starts as root, as start scripts expect, where the node's owner allows that. Otherwise it runs as the owner of the image's volumes, or as nobody, and keeps that user for as long as it keeps its volumes; `user: root` changes that.
+**User**: a container runs as the user of its image. If that user is root, or the image specifies no user, the container starts as root (as many entrypoint scripts expect), provided that the node's owner allows root. Otherwise it runs as the owner of the image's volumes, or as `nobody`. It then keeps that user for as long as it keeps its volumes, unless you set `user: root`.
 
-| who allows that | how |
+| who allows root | how |
 |---|---|
 | the owner of a new node | `--allow docker`, and not `--allow docker,no-root`; `stratoswarm up`, and not `up --no-root` |
 | the owner of a node that joined before | `stratoswarm nodes grant NODE --allow root` |
-| an engine that runs without root, or maps users | nobody has to |
+| a rootless engine, or one that remaps users | root is always allowed |
 
-Root in a container may change file owners, switch users, kill processes, listen below port 1024, use `chroot` and set file capabilities (`setcap`), all within the container. No program gains rights that the container lacks. With `isolation: strict` nothing starts as root.
+Root in a container may change file owners, switch users, kill processes, listen below port 1024, use `chroot` and set file capabilities (`setcap`), all within the container. No program can gain privileges that the container lacks. With `isolation: strict` nothing starts as root.
 
-**Network**: a container has a network of its own, or [that of its app](../concepts/names.md#on-a-node). An owner may allow more, with `--allow` of the token or later: `stratoswarm nodes grant NODE --allow host-network`.
+**Network**: a container has a network of its own, or [that of its app](../concepts/names.md#on-a-node). A node's owner can allow more, with `--allow` on the join token, or later with `stratoswarm nodes grant NODE --allow host-network`.
 
 | permission | what a container can do then |
 |---|---|
-| `host-network` | use the host's network (`network: host`), as home automation needs to find devices. It reaches every port of the node, also those that listen on 127.0.0.1 alone |
+| `host-network` | use the host's network (`network: host`), as home automation needs to find devices. It reaches every port of the node, also those that listen only on 127.0.0.1 |
 | `net-admin` | change the settings of its own network (`container: {net_admin: true, sysctls: {...}}`), as VPNs do |
 | `ports` | have its published ports [open on the node too](../concepts/ports.md#open-the-port-on-the-node-too), as a process can, and [see the addresses of visitors](../concepts/ports.md#client-addresses) |
 
 **Files**: a container may write wherever its user has permission, and to `/tmp`. These files are on disk, are deleted with the container, and count towards `SWARM_MAX_STORAGE_GB`; a container that writes more is stopped.
 `/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory. A container that may not start as root also owns the directories below `/var` and in its working directory that the image leaves empty.
 
-With `isolation: strict` or `container: {read_only: true}` it may write only to its volumes, `/tmp`, `/run` and those empty directories. All but the volumes are then in memory, and hold 64 MB each.
+With `isolation: strict` or `container: {read_only: true}` it may write only to its volumes, `/tmp`, `/run` and those empty directories. Except for the volumes, these directories are then in memory, and limited to 64 MB each.
 
-**Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of what the node can have: 8192, or 2048 with 1 GB of memory.
+**Processes**: a container may have 4096 processes and threads, with `isolation: strict` 256, or the number in `container: {pids: 6000}`. It never gets more than a quarter of the node's limit, which means at most 8192, or 2048 on a node with 1 GB of memory.
 
-**SELinux**, as on Fedora and RHEL, lets containers open only files with their label. Volumes and secrets are labelled automatically. A shared folder needs
-`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` names; the agent never changes your labels. Shared devices need
+**SELinux**, as on Fedora and RHEL, lets containers open only files that have the container label. Volumes and secrets are labelled automatically. A host folder needs
+`sudo chcon -R -t container_file_t -l s0 PATH`, which `swarmlet doctor` prints for you; the agent never changes your labels. Shared devices need
 `sudo setsebool -P container_use_devices on`, and an agent in a container `--security-opt label=disable` to use the engine's socket.
 
 If a container fails for lack of permissions, `stratoswarm ps` suggests a fix.
 
-**A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` makes those for it, and
+**A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit images (`linux/arm/v7`). `build:` builds such images for it, and
 for a container the constraint `arch` means the engine's architecture. `swarmlet doctor` reports such a system.
 
-**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#use-images-without-a-registry). The node pulls other missing images from their registries. If the connection or the registry fails, it tries again after pauses of up to five minutes, and `stratoswarm ps` says why.
+**Images**: the cluster gives the node an image that was [pushed](../guides/images.md#use-images-without-a-registry). The node pulls other missing images from their registries. If the connection or the registry fails, the node retries at intervals of up to five minutes, and `stratoswarm ps` shows the error.
 If the registry does not have the image or refuses it, the workload fails at once.
 
-With Podman install `catatonit` too: without it a program may ignore a stop. Containers keep running while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows their logs from that time.
+With Podman install `catatonit` too: without it a program may ignore stop signals. Containers keep running while their engine restarts (Docker with `live-restore`, Podman always), and `stratoswarm logs` shows their logs from that time.
 """
 
 _PROCESSES = """\
 ## What a process workload gets
 
-| it gets | by | elsewhere |
+| the workload gets | how | where that is not available |
 |---|---|---|
-| the system and its program to read, its own directory (`$HOME`) to write | Landlock, Linux 5.13 | before that: what its user may read and write |
+| read access to the system and its program, and write access to its own directory (`$HOME`) | Landlock, Linux 5.13 | on older kernels: whatever its user can read and write |
 | if the agent is root, a user of its own with a name, such as `swarmlet-47365`, which ssh and git need | its own copy of `/etc/passwd` and `/etc/group`, by the mounts of the next row; after a second also the record, for `ps` | a record in `/run/userdb`, for systemd 249 or newer with `libnss-systemd`; else the name is only in `$USER` and `$LOGNAME` |
 | its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which disappear when it exits | mounts that only it sees, if the agent is root or the kernel lets other users make user namespaces | in most containers, in the units of `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root: only `$TMPDIR`, and no locks of Python's `multiprocessing` |
-| the memory that it asked for, or all that the node allows workloads | a cgroup, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that grew beyond it |
+| the memory that it requested, or all that the node allows workloads | a cgroup, for all its processes together | a limit for each process; the agent measures the sum every few seconds, also that of processes and containers, and kills the replica that made the sum exceed the limit |
 | the same for CPU time | a cgroup | the agent pauses it briefly after it has used its share (`pauses`) |
 | 256 processes and threads; if it needs more and fails, `inspect` says so | a cgroup | a limit of its user, if the agent is root |
 | the disk space that the node allows all workloads together | a limit of the kernel for each file; the agent counts all files, more often while they grow fast | |
 
 `enforcement` in `swarmlet profile-hardware` shows which of these a node has. With `landlock-partial` (Linux 5.13 to 6.1) a workload cannot write to files elsewhere, but can empty them.
 Before Linux 5.19, such as on Ubuntu 22.04, a program cannot move a file from one directory to another, not even among its own: it gets `EXDEV`, and `mv` copies.
-The agent's own ports do not answer workloads. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
+Workloads cannot use the agent's own ports. If the agent is root and may change the machine's network, a routing rule also keeps the users of its
 workloads from cloud metadata services (`ip rule` shows it).
-Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each); others use a bridge without that rule, and reach those addresses. If the agent is not root, root's files appear as `nobody`'s.
+Containers with `isolation: strict` get the network `swarmlet-strict` of their engine, whose bridge `swarmlet0` has the same rule (with Podman 4 or newer, a network each). Other containers use a bridge without that rule, and can reach metadata services. If the agent is not root, root's files appear as `nobody`'s.
 """
 
 _CLASSES = """\
 ## Node classes
 
-The kind of a device decides its class, or its size if the kind does not say enough. The first row that matches applies.
+A node's class depends on the type of its device, or on its size if the type is not specific enough. The first row that matches applies.
 `swarmlet profile-hardware` shows the class and the reason. A GPU adds `gpu_compute`.
 In a container the container's limits count as the size, except for boards of a known family.
 """
@@ -243,30 +243,30 @@ In a container the container's limits count as the size, except for boards of a 
 _PROFILE = """\
 ## The hardware profile
 
-`swarmlet profile-hardware` prints what the agent finds out about the device. Unknown values are `null`, never a guess.
+`swarmlet profile-hardware` prints what the agent detects about the device. Unknown values are `null`, never a guess.
 
 | field | meaning |
 |---|---|
 | `node_id` | the node's name: `SWARM_NODE_NAME`, else the host's name, else `swarmlet-KIND-MARK` when the host's name is generic |
 | `hardware.cpu_model` | the model; of ARM CPUs the core's name, two of them where there are two kinds |
 | `hardware.cpu_cores` | cores that workloads may use: online, allowed to this process, within its cgroup's quota |
-| `hardware.memory_gb` | memory the kernel has, or the least cgroup limit above this process, rounded down |
+| `hardware.memory_gb` | memory the kernel has, or the lowest cgroup limit that applies to the agent, rounded down |
 | `hardware.storage_gb` | size of the file system that holds the data directory |
 | `hardware.architecture` | `x86_64`, `arm64`, `armv7`, `armv6`, `x86`, or the kernel's own name; of the program, not the kernel, where they differ |
 | `hardware.device_type` | `raspberry_pi_4`, `jetson_orin_nano`, `laptop`, `desktop`, `server`, `embedded_pc`, `virtual_machine`, the model of another board, `board` when its container hides the model, or `container` when its container hides the hardware or it is a part of a server |
-| `hardware.device_type_reason` | the evidence for the type, if the model is not enough: a battery counts for more than what firmware calls a device |
+| `hardware.device_type_reason` | the evidence for the type, if the model is not enough: a battery outweighs the type that the firmware reports |
 | `capabilities.gpu_count` | GPUs and other accelerators that workloads can use: cards whose driver runs, and a Jetson's; not integrated graphics. `gpus` also lists the other cards, with what they lack |
 | `capabilities.network_bandwidth_mbps` | link speed of the interface of the default route; `null` on wireless and virtual ones |
 | `capabilities.battery_powered` | whether it has a battery of its own |
 | `capabilities.thermal_constraints` | the throttling threshold and the current temperature; for a Raspberry Pi the firmware's 85 degrees |
 | `classification` | the class, what it suits, and the reason |
-| `fingerprint` | SHA-256 over the board's serial numbers, else its makers' Ethernet addresses, else the machine id; tells devices apart, proves nothing |
-| `marks` | hashes of other things that are this device's own (network cards, disks, machine id): makers write one serial number on many boards |
+| `fingerprint` | SHA-256 over the board's serial numbers, else its makers' Ethernet addresses, else the machine id; distinguishes devices, but does not authenticate them |
+| `marks` | hashes of other identifiers of this device (network cards, disks, machine id), because some manufacturers give many boards the same serial number |
 | `gpus` | the model and memory of each GPU, and what it lacks if workloads cannot use it; only on devices that have some |
-| `container_engine` | what answers on the engine's socket |
-| `old_engine` | true for a member whose engine is too old to be used; only the cluster shows it |
+| `container_engine` | the container engine that was found at the socket |
+| `old_engine` | true for a node whose engine is too old to be used; only the cluster shows it |
 | `container_architecture` | the architecture of the engine and so of its containers; only where that is not the agent's |
-| `devices` | the devices that the owner shares with workloads (`SWARM_DEVICES`); `trouble` says why they cannot use it now |
+| `devices` | the devices that the owner shares with workloads (`SWARM_DEVICES`); `trouble` shows why workloads cannot use a device now |
 | `enforcement` | what this kernel really enforces on workloads, or `unenforced` |
 """
 
@@ -347,8 +347,8 @@ def classes_table() -> str:
         cells = (kinds_text(rule), least_text(rule), rule.node_class, ", ".join(rule.suitability))
         lines.append("| " + " | ".join(cells) + " |")
     names = ", ".join(f"`{name}`" for name in NODE_CLASSES)
-    lines += ["", "A device about which nothing is known is Edge."]
-    lines += ["", f"A token's `--node-type` takes these names in any case: {names}.", ""]
+    lines += ["", "A device whose hardware cannot be detected is Edge."]
+    lines += ["", f"A token's `--node-type` accepts these names, in upper or lower case: {names}.", ""]
     return "\n".join(lines)
 
 
@@ -356,7 +356,12 @@ def ailments_table() -> str:
     """Return the table of ailments and their meanings."""
     lines = [_AILMENTS, "| word | meaning | what helps | what the cluster does |", "|---|---|---|---|"]
     for word, meaning in MEANINGS.items():
-        cells = (f"`{word}`", meaning.words, meaning.help, meaning.rule or "others get new workloads first")
+        cells = (
+            f"`{word}`",
+            meaning.words,
+            meaning.help,
+            meaning.rule or "other nodes are preferred for new workloads",
+        )
         lines.append("| " + " | ".join(cells) + " |")
     return "\n".join((*lines, ""))
 

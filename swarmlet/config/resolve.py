@@ -20,9 +20,10 @@ _SERVICE_LINK = r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(P
 _EXPORT = r"\Aexport\s+"
 _NEAR = 0.8
 _COMMENT = (
-    "the comment would be part of the path: put it on a line of its own, or put the path in quotation marks"
+    "the comment would become part of the path:"
+    " put the comment on a separate line, or put the path in quotation marks"
 )
-_IS_TOKEN = "this is a join token; put it into a file and name that in SWARM_AUTH_TOKEN_FILE"  # noqa: S105 - a sentence
+_IS_TOKEN = "this is a join token; save it in a file, and set SWARM_AUTH_TOKEN_FILE to the file's path"  # noqa: S105 - a sentence
 
 
 class Origin(NamedTuple):
@@ -89,7 +90,7 @@ def _read(name: str, text: str) -> Given:
     try:
         return Given(name, value_of(text))
     except UnclearError as fault:
-        return Given(name, text, f"it {fault}")
+        return Given(name, text, f"the value {fault}")
 
 
 def _read_variable(name: str, text: str, *, is_path: bool) -> Given:
@@ -99,7 +100,7 @@ def _read_variable(name: str, text: str, *, is_path: bool) -> Given:
     try:
         return Given(name, value_of(text, may_comment=True))
     except UnclearError as fault:
-        return Given(name, text, f"it {fault}")
+        return Given(name, text, f"the value {fault}")
 
 
 def from_environment(keys: Sequence[Setting], prefix: str, environ: Mapping[str, str]) -> Source:
@@ -124,7 +125,7 @@ def from_environment(keys: Sequence[Setting], prefix: str, environ: Mapping[str,
             if problem is not None:
                 problems.append(problem)
             elif name.startswith(prefix):
-                warnings.append(f"{name} is not a setting of this program and changes nothing")
+                warnings.append(f"{name} is not a setting of this program and is ignored")
     return Source("environment", texts, tuple(problems), tuple(warnings))
 
 
@@ -141,8 +142,8 @@ def judge_unknown_variable(name: str, prefix: str, known: tuple[str, ...]) -> Pr
     if upper.startswith(prefix) and ("TOKEN" in upper or "SECRET" in upper) and prefix == "SWARM_":
         # The value is never read: it must not reach a message or a log (T11).
         return Problem(
-            name, None, where, "a variable is no place for a token: other programs inherit and log it",
-            "put it into a file and name that in SWARM_AUTH_TOKEN_FILE",
+            name, None, where, "other programs inherit and log variables, so do not put a token in one",
+            "save the token in a file, and set SWARM_AUTH_TOKEN_FILE to the file's path",
         )  # fmt: skip
     if upper in known:
         return Problem(name, None, where, "no such setting", f"did you mean {upper}?")
@@ -166,11 +167,11 @@ def from_table(keys: Sequence[Setting], prefix: str, table: Mapping[str, object]
         text = as_text(value)
         if name not in fields:
             likely = name.lower().removeprefix(prefix.lower()).replace("-", "_")
-            section = "settings have no sections: leave that line out" if isinstance(value, dict) else ""
+            section = "sections are not supported: remove that line" if isinstance(value, dict) else ""
             hint = section or near_miss(likely, fields)
             problems.append(Problem(redacted(name), None, path, "no such setting", hint))
         elif text is None:
-            problems.append(Problem(name, None, path, "a string, a number or true or false"))
+            problems.append(Problem(name, None, path, "must be a string, a number, true or false"))
         else:
             texts[name] = _read(f"{path}: {name}", text)
     return Source("file", texts, tuple(problems))
@@ -217,7 +218,7 @@ def resolve(keys: Sequence[Setting], sources: Sequence[Source], defaults: Mappin
         except NotAcceptedError as fault:
             where = origin.name if origin.kind == "file" else origin.kind
             name = key.field if origin.kind == "file" else origin.name
-            problems.append(Problem(name, redacted(text), where, key.parser.accepts, fault.hint))
+            problems.append(Problem(name, redacted(text), where, f"must be {key.parser.accepts}", fault.hint))
     warnings = tuple(warning for source in sources for warning in source.warnings)
     return Resolution(values, origins, tuple(problems), warnings)
 

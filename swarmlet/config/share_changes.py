@@ -32,10 +32,13 @@ def with_folder(
     wanted = wanted._replace(name=wanted.name or next(same, "") or _free_name(wanted.path, every))
     _check(wanted)
     if (other := every.get(wanted.name, wanted)).path != wanted.path:
-        hint = f"{share_command(wanted.path)}  chooses a free name"
-        raise usage_error(f"the name {wanted.name} already means {other.path}", hint)
+        hint = f"to get an unused name automatically, run:  {share_command(wanted.path)}"
+        raise usage_error(f"the name {wanted.name} is already used for {other.path}", hint)
     if other != wanted and other in fixed:
-        raise usage_error(f"SWARM_FOLDERS has {other}", "remove it there, and restart the agent")
+        raise usage_error(
+            f"SWARM_FOLDERS already contains {other}",
+            "remove the folder from SWARM_FOLDERS, and restart the agent",
+        )
     if len({*every, wanted.name}) > MOST:
         raise usage_error(f"a node can share at most {MOST} folders", "swarmlet unshare NAME")
     return [*(folder for folder in kept if folder.name != wanted.name), wanted]
@@ -43,7 +46,9 @@ def with_folder(
 
 def _check(folder: ListedFolder) -> None:
     if "," in folder.path:
-        raise usage_error(f"{folder.path} has a comma", "rename it, or share a link to it")
+        raise usage_error(
+            f"the path {folder.path} contains a comma", "rename the folder, or share a symbolic link to it"
+        )
     try:
         parse.folders().read(str(folder))
     except parse.NotAcceptedError as fault:

@@ -53,13 +53,13 @@ def value_text(value: object) -> str:
 
 def epilog(keys: Sequence[Setting], prefix: str, default_file: str) -> str:
     """Return the part of ``--help`` that lists the settings."""
-    lines = ["settings (flag over environment over file over default):"]
+    lines = ["settings (flags override the environment, which overrides the configuration file):"]
     for key in keys:
         lines.append(f"  {prefix + key.field.upper():<26} {key.meaning}")
         lines.append(f"  {'':<26} {key.parser.accepts} [default: {default_text(key)}]")
     lines.append(
-        f"a file has the same names in lowercase letters and without {prefix}: {default_file}, or --config"
-        " PATH"
+        f"the configuration file uses the same names in lowercase, without {prefix}:"
+        f" {default_file}, or --config PATH"
     )
     return "\n".join(lines)
 

@@ -62,7 +62,7 @@ def text_of(data: bytes, most: int = MOST_BYTES) -> str:
         UnclearError: The text is too long, or in an unknown encoding.
     """
     if len(data) > most:
-        raise UnclearError(f"has more than {most} bytes")
+        raise UnclearError(f"is larger than {most} bytes")
     mark, encoding = next(
         (entry for entry in _MARKS if data.startswith(entry[0])), (b"", _guessed_encoding(data))
     )
@@ -71,7 +71,7 @@ def text_of(data: bytes, most: int = MOST_BYTES) -> str:
         text = body.decode(encoding)
     except UnicodeDecodeError as fault:
         line = body[: fault.start].decode(encoding, "replace").count("\n") + 1
-        cause = f"line {line} has a character of another encoding, such as Latin-1; save it as UTF-8"
+        cause = f"line {line} has a character in another encoding, such as Latin-1; save the file as UTF-8"
         raise UnclearError(f"is not UTF-8 text: {cause}") from None
     return text.replace("\r\n", "\n").replace("\r", "\n")
 

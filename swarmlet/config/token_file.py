@@ -41,7 +41,7 @@ def judge_mode(mode: int) -> Verdict:
     if mode & (stat.S_IWGRP | stat.S_IWOTH):
         return Verdict(refused=True)
     if mode & (stat.S_IRGRP | stat.S_IROTH):
-        return Verdict(warning="can be read by other users; to stop that: chmod go-r")
+        return Verdict(warning="can be read by other users; to fix that: chmod go-r")
     return Verdict()
 
 
@@ -56,7 +56,11 @@ def open_token_file(path: str) -> TokenFile:
         return TokenFile(os.dup(0), ())
     if looks_secret(path):
         # An error with the path would put the token into logs (T11).
-        raise error(Code.TOKEN_UNREADABLE, path=redacted(path), detail="it is the token itself, not a file")
+        raise error(
+            Code.TOKEN_UNREADABLE,
+            path=redacted(path),
+            detail="this is the token itself, not the path of a file",
+        )
     path = os.path.expanduser(path)  # noqa: PTH111 - a shell leaves the ~ in --token-file=~/FILE
     try:
         # Non-blocking, so that a named pipe without a writer is an empty token rather than an endless wait.
@@ -65,7 +69,9 @@ def open_token_file(path: str) -> TokenFile:
         similar = similar_file(path) if isinstance(fault, FileNotFoundError) else None
         detail = (getattr(fault, "strerror", None) or str(fault)).lower()
         raise error(
-            Code.TOKEN_UNREADABLE, path=path, detail=f"{detail}; there is {similar}" if similar else detail
+            Code.TOKEN_UNREADABLE,
+            path=path,
+            detail=f"{detail}; did you mean {similar}?" if similar else detail,
         ) from None
     verdict = judge_mode(os.fstat(fd).st_mode)
     if verdict.refused or verdict.unusable:

@@ -117,18 +117,18 @@ class Broadcast:
             self._answers += 1
             if self._answers > MOST_ANSWERS:
                 asyncio.get_running_loop().remove_reader(sock)
-                self.ignored["too many answers"] += 1
+                self.ignored["too many responses"] += 1
                 return
             self._take(datagram)
 
     def _take(self, datagram: Datagram) -> None:
         announcement = discovery_datagrams.read_answer(datagram.data, self._question.number)
         if announcement is None:
-            self.ignored["no answer of ours"] += 1
+            self.ignored["not a StratoSwarm response"] += 1
         elif datagram.hops != discovery_datagrams.HOPS or not is_on_link(
             datagram.host, datagram.interface, self._near, order=sys.byteorder
         ):
-            self.ignored["not from this link"] += 1
+            self.ignored["not from the local network"] += 1
         else:
             for address in addresses_of(announcement, datagram.host):
                 self._tell(

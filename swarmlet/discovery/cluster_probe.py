@@ -35,14 +35,14 @@ MOST_OF_NAME: Final = 2
 _GREETING_S: Final = 1.0
 
 _WORDS: Final = {
-    "connection-refused": "nothing listens there",
-    "unreachable": "no route to it",
-    "address-unavailable": "this machine has no address for it",
-    "timed-out": "it did not answer in time",
-    "reset": "it cut the connection",
-    "closed": "it closed the connection before it answered",
-    "certificate-role": "it shows the certificate of a node, not of the coordinator",
-    "certificate-invalid": "its certificate is not valid",
+    "connection-refused": "connection refused",
+    "unreachable": "no route to host",
+    "address-unavailable": "this machine has no IP address that can reach that host",
+    "timed-out": "the connection timed out",
+    "reset": "the connection was reset",
+    "closed": "the server closed the connection without responding",
+    "certificate-role": "the server has the certificate of a node, not of the coordinator",
+    "certificate-invalid": "the server's certificate is not valid",
 }
 
 
@@ -86,10 +86,10 @@ class Prover:
             async with asyncio.timeout(2 * PATIENCE_S):
                 addresses = await self._resolve(address)
         except SwarmletError as failure:
-            return Proof(address, problem=f"the name has no address: {failure.fields.get('detail', '')}")
+            return Proof(address, problem=f"cannot resolve the host name: {failure.fields.get('detail', '')}")
         except TimeoutError:
-            return Proof(address, problem="no name server answered in time")
-        best = Proof(address, problem="the name has no address")
+            return Proof(address, problem="the DNS lookup timed out")
+        best = Proof(address, problem="cannot resolve the host name")
         for candidate in addresses[:MOST_OF_NAME]:
             proof = await self._try(address, candidate)
             if proof.trusted or (proof.key and not best.key) or not best.tried:
@@ -130,11 +130,11 @@ class Prover:
     def _refused(self, attempt: Proof, ended: ConnectionClosedError) -> Proof:
         reason, detail = ended.closed.reason, ended.closed.detail
         if reason != "pin-mismatch":
-            problem = _WORDS.get(reason, f"it is not a coordinator ({detail or reason})")
+            problem = _WORDS.get(reason, f"the server is not a coordinator ({detail or reason})")
             return Proof(attempt.address, attempt.tried, problem=problem)
         key = keys_in(detail).get("found", "").removeprefix("SHA256:")
         trusted = False if self._pins else None
-        problem = "it has another key" if self._pins else ""
+        problem = "the server has a different cluster key" if self._pins else ""
         return Proof(attempt.address, attempt.tried, attempt.ms, key=key, trusted=trusted, problem=problem)
 
 

@@ -67,7 +67,7 @@ class Dns:
             domains = search_domains
         if not domains:
             self.idle = True
-            self.trouble = "the system has no search domain; name one with --domain"
+            self.trouble = "the system has no DNS search domain; specify one with --domain"
             return
         names = [f"{DNS_LABEL}.{domain.strip('.')}" for domain in domains[:MOST_DOMAINS]]
         answers = await asyncio.gather(*(_detached(partial(self._ask, name)) for name in names))
@@ -103,7 +103,7 @@ def _search_domains() -> tuple[str, ...] | str:
     try:
         system = dns.resolver.Resolver()
     except dns.exception.DNSException:
-        return "the system names no name server (/etc/resolv.conf)"
+        return "no DNS server is configured (/etc/resolv.conf)"
     names = [*system.search, system.domain]
     texts = dict.fromkeys(name.to_text(omit_final_dot=True) for name in names if len(name.labels) > 1)
     return tuple(texts)
@@ -122,13 +122,13 @@ def _ask(name: str) -> Answer:
         answer = system.resolve(name, "TXT", search=False)
         return Answer(tuple(tuple(record.strings) for record in list(answer)[: 2 * MOST_RECORDS]))
     except dns.resolver.NoResolverConfiguration:
-        return Answer(why="the system names no name server (/etc/resolv.conf)")
+        return Answer(why="no DNS server is configured (/etc/resolv.conf)")
     except (dns.resolver.NXDOMAIN, dns.resolver.NoAnswer):
         return Answer(why=f"{name} has no TXT record")
     except dns.exception.Timeout:
-        return Answer(why=f"no name server answered for {name}")
+        return Answer(why=f"the DNS lookup of {name} timed out")
     except (dns.exception.DNSException, OSError, UnicodeError, ValueError) as fault:
-        return Answer(why=f"{name} cannot be asked for: {type(fault).__name__}")
+        return Answer(why=f"the DNS lookup of {name} failed: {type(fault).__name__}")
 
 
 async def _detached(work: Callable[[], T]) -> T:

@@ -123,11 +123,11 @@ class Multicast:
             is_complete = False
         if not is_complete:
             self._names.discard(name)  # a later announcement may be complete
-            self.ignored["a service without address"] += 1
+            self.ignored["a service without an address"] += 1
             return
         sightings = sightings_of(name, info)
         if not sightings:
-            self.ignored["no announcement of ours"] += 1
+            self.ignored["not a StratoSwarm announcement"] += 1
         for sighting in sightings:
             if self._tell is not None:
                 self._tell(sighting)

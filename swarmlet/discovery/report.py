@@ -19,7 +19,9 @@ from swarmlet.model.responses import View
 ANSWERED, SILENT, IDLE, FAILED = "answered", "silent", "idle", "failed"
 #: Ways that a container's own network limits to that network.
 _LOCAL = (MDNS, BROADCAST)
-_BRIDGED = "this container has a network of its own, which ends at its host: start it with --network host"
+_BRIDGED = (
+    "this container is on a bridge network and cannot search the host's network: start it with --network host"
+)
 
 
 class FoundView(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,7 +126,7 @@ def _found(trial: Trial, proof: Proof) -> FoundView:
     keys = {sighting.key for sighting in sightings if sighting.key}
     problem = proof.problem
     if not problem and keys and proof.key and proof.key not in keys:
-        problem = "it has another key than the announcement said"
+        problem = "the server's key differs from the announced key"
     return FoundView(
         cluster=proof.cluster_name or _first(sighting.cluster_name for sighting in sightings),
         cluster_id=proof.cluster_id or _first(sighting.cluster_id for sighting in sightings),
@@ -139,7 +141,7 @@ def _found(trial: Trial, proof: Proof) -> FoundView:
 
 
 def _unreached(trial: Trial) -> UnreachedView:
-    problem = "there was no time to try it" if trial.proof is None else trial.proof.problem
+    problem = "the search ended before this address was tried" if trial.proof is None else trial.proof.problem
     address = trial.sightings[0].address
     return UnreachedView(
         address=address, ways=tuple(sighting.way for sighting in trial.sightings), problem=problem
@@ -154,7 +156,7 @@ def _way(way: Way, outcome: Outcome, seconds: float, *, bridged: bool) -> WayVie
     state, why = ANSWERED, ""
     if not count:
         state = IDLE if way.idle else FAILED if way.trouble else SILENT
-        why = way.trouble or f"nothing answered in {seconds:g} s"
+        why = way.trouble or f"no response within {seconds:g} s"
         if bridged and way.name in _LOCAL:
             why = f"{why}; {_BRIDGED}"
     return WayView(way=way.name, state=state, addresses=count, why=why, ignored=ignored)

@@ -86,7 +86,7 @@ def data_directory(facts: Facts) -> Iterator[Finding]:
     elif disk.fleeting:
         yield _finding("data directory", WARNING, disk.fleeting.why, disk.fleeting.fix)
     else:
-        state = "is kept" if disk.exists else "will be created when the device joins"
+        state = "is on persistent storage" if disk.exists else "will be created when the device joins"
         yield _finding("data directory", OK, f"{disk.path} {state}")
 
 
@@ -98,12 +98,10 @@ def starts(facts: Facts) -> Iterator[Finding]:
     if lack := facts.device.lack:
         yield _finding("work", FAILED, *lack)
     elif fault := facts.device.start_fault:
-        fix = (
-            "fix that cause; the node gets new workloads again after a successful start, or after 10 minutes"
-        )
-        yield _finding("work", WARNING, f"it did not start: {fault}", fix)
+        fix = "fix the error; the node gets new workloads again after a successful start, or after 10 minutes"
+        yield _finding("work", WARNING, f"a workload failed to start: {fault}", fix)
     if facts.device.nameless:
-        why = "the users of processes have no names, which ssh and git need"
+        why = "process workloads run as users without names, but ssh and git need a user name"
         yield _finding("user names", WARNING, why, "sudo apt-get install libnss-systemd")
 
 
@@ -128,7 +126,7 @@ def identity(facts: Facts) -> Iterator[Finding]:
     elif facts.membership.name is None:
         yield _finding("identity", OK, "none yet: this device has not joined a cluster")
     else:
-        yield _finding("identity", OK, f"member {facts.membership.name}")
+        yield _finding("identity", OK, f"joined as the node {facts.membership.name}")
 
 
 def ports(facts: Facts) -> Iterator[Finding]:
@@ -143,7 +141,7 @@ def _port(port: Port) -> Finding:
         return _finding(name, OK, "in use by this node's agent")
     if port.holder is None:
         return _finding(name, OK, "free")
-    in_use = f"taken{port.holder}"
+    in_use = f"in use{port.holder}"
     if port.chosen:
         return _finding(
             name, FAILED, in_use, f"set {port.setting} to a free port, or stop the program that uses it"
@@ -156,11 +154,16 @@ def firewall(facts: Facts) -> Iterator[Finding]:
     """Check that visitors reach the published ports: unlike Docker's, they obey the machine's firewall."""
     published, blocked, program = facts.firewall
     if blocked:
-        found = f"no firewall rule lets visitors reach the published TCP ports {few([*map(str, blocked)], 8)}"
+        found = (
+            "no firewall rule allows incoming connections to the published TCP ports"
+            f" {few([*map(str, blocked)], 8)}"
+        )
         fix = _OPEN_PORT.get(program, "add a rule that accepts TCP port {port} to the input chain").format(
             port=blocked[0]
         )
-        yield _finding("firewall", WARNING, found, fix + (", and so on" if blocked[1:] else ""))
+        yield _finding(
+            "firewall", WARNING, found, fix + (", and the same for the other ports" if blocked[1:] else "")
+        )
     elif blocked is None and program:
         found = f"{program} may block the published ports; only root can read its rules"
         yield _finding("firewall", UNKNOWN, found, "sudo swarmlet doctor")
@@ -171,7 +174,7 @@ def firewall(facts: Facts) -> Iterator[Finding]:
 def cluster(facts: Facts) -> Iterator[Finding]:
     """Check that the cluster answers: name, TCP and TLS, key, clock."""
     if not facts.network.reached:
-        text = "there is no address to check: give --cluster or a token, or join first"
+        text = "no cluster address to check: pass --cluster or a token, or join a cluster first"
         yield _finding("cluster", UNKNOWN, text, "swarmlet doctor --cluster HOST:PORT --token-file FILE")
     for view in facts.network.reached:
         yield from _reached(view)
@@ -183,29 +186,37 @@ def _reached(view: ReachView) -> Iterator[Finding]:
         yield _finding("name", FAILED, str(view.problem), _name_fix(view.address))
         return
     if not view.reached:
-        fix = f"check the address, that the coordinator runs, and firewalls between: TCP {view.tried}"
+        fix = (
+            "check the address, that the coordinator is running,"
+            f" and that firewalls allow TCP to {view.tried}"
+        )
         yield _finding("connection", FAILED, str(view.problem), fix)
         return
     duration = "" if view.rtt_ms is None else f", {view.rtt_ms:.0f} ms"
-    yield _finding("connection", OK, f"{address} answers with TLS 1.3{duration}")
+    yield _finding("connection", OK, f"connected to {address} with TLS 1.3{duration}")
     if view.trusted is False:
         yield _finding("trust", FAILED, str(view.problem), error(view.code or Code.PIN_MISMATCH).next)
     elif view.trusted is None:
         fix = (
-            "give the token (--token-file FILE), or compare it with the one that"
-            "  stratoswarm cluster status  shows"
+            "pass the join token (--token-file FILE),"
+            " or compare this key with the output of  stratoswarm cluster status"
         )
-        yield _finding("trust", UNKNOWN, f"no key to compare with; it shows {view.key}", fix)
+        yield _finding(
+            "trust", UNKNOWN, f"cannot verify the cluster without a token; its key is {view.key}", fix
+        )
     else:
         key = "" if view.key is None else f" {view.key}"
-        yield _finding("trust", OK, f"cluster {view.cluster}, by its key{key}")
+        yield _finding("trust", OK, f"cluster {view.cluster}, verified by its key{key}")
     if view.skew_s is not None:
         yield _skew(view.skew_s)
 
 
 def _name_fix(address: str) -> str:
     if address.rpartition(":")[0].rstrip(".").endswith(".local"):
-        return "no device here answers to that name by mDNS: check the name, or use the IP address instead"
+        return (
+            "mDNS found no device with that name on this network:"
+            " check the name, or use the IP address instead"
+        )
     return "check /etc/resolv.conf and the name, or use the IP address instead"
 
 
@@ -216,7 +227,7 @@ def _skew(seconds: float) -> Finding:
     return _finding("clock", WARNING, f"{text}; joining works anyway", _SET_CLOCK)
 
 
-_SET_CLOCK = "set the clock, for example by  systemctl enable --now systemd-timesyncd"
+_SET_CLOCK = "set the clock, for example with  systemctl enable --now systemd-timesyncd"
 
 
 def clock(facts: Facts) -> Iterator[Finding]:
@@ -235,7 +246,10 @@ def mtu(facts: Facts) -> Iterator[Finding]:
         return
     text = f"{network.mtu} bytes" + (f" on {network.interface}" if network.interface else "")
     if network.mtu < SMALLEST_MTU:
-        fix = f"raise it to at least {SMALLEST_MTU}: ip link set dev {network.interface or 'DEVICE'} mtu 1280"
+        fix = (
+            f"raise the MTU to at least {SMALLEST_MTU}:"
+            f" ip link set dev {network.interface or 'DEVICE'} mtu 1280"
+        )
         yield _finding("packet size", WARNING, f"{text}: connections may stall", fix)
     else:
         yield _finding("packet size", OK, text)
@@ -245,7 +259,7 @@ def metered(facts: Facts) -> Iterator[Finding]:
     """Report a connection that costs money by the amount of data."""
     if facts.network.metered:
         rule = MEANINGS[Ailment.METERED].rule
-        yield _finding("connection", OK, f"metered, as {facts.network.metered}: {rule}")
+        yield _finding("connection", OK, f"metered, because {facts.network.metered}: {rule}")
 
 
 def gossip(facts: Facts) -> Iterator[Finding]:
@@ -287,22 +301,31 @@ def _engine_fix(lack: Lack | None, *, in_container: bool) -> str:
         return UPDATE_ENGINE
     if lack is Lack.FORBIDDEN:
         if in_container:
-            return "start the container as root (no --user): it takes the socket's group, then drops root"
+            return (
+                "start the container as root (without --user):"
+                " the agent then joins the socket's group and drops root"
+            )
         return "sudo usermod -aG docker $USER, then log in again; or run as root"
-    return "systemctl status docker (or podman); or set SWARM_DOCKER_HOST to the socket, or to off"
+    return (
+        "check the engine with  systemctl status docker  (or podman);"
+        " or set SWARM_DOCKER_HOST to the engine's socket, or to off"
+    )
 
 
 def desktop(facts: Facts) -> Iterator[Finding]:
     """Check that the host's network is that of the machine."""
     if facts.network.desktop and facts.device.container:
-        text = "this is Docker Desktop: --network host is the network of its virtual machine"
-        yield _finding("host network", WARNING, text, "leave --network host out, or install by pip")
+        text = (
+            "on Docker Desktop, --network host is the network of Docker's virtual machine,"
+            " not of this machine"
+        )
+        yield _finding("host network", WARNING, text, "omit --network host, or install the agent with pip")
 
 
 def python(facts: Facts) -> Iterator[Finding]:
     """Check that workloads that are Python can run."""
     if path := facts.device.python_closed:
-        text = f"workloads cannot use this Python, since {path} is not open to every user"
+        text = f"workloads cannot use this Python, because not all users can access {path}"
         yield _finding("python", WARNING, text, OPENED)
 
 
@@ -318,7 +341,7 @@ def memory_limits(facts: Facts) -> Iterator[Finding]:
     fix = "add  cgroup_enable=memory cgroup_memory=1  to the kernel's command line and reboot"
     if (facts.device.kind or "").startswith("raspberry_pi"):
         fix = (
-            "add  cgroup_enable=memory cgroup_memory=1  to the end of the one line of"
+            "add  cgroup_enable=memory cgroup_memory=1  to the end of the only line in"
             " /boot/firmware/cmdline.txt (before Raspberry Pi OS 12: /boot/cmdline.txt) and reboot"
         )
         if path := facts.device.kernel_words:
@@ -334,29 +357,34 @@ def isolation(facts: Facts) -> Iterator[Finding]:
     if not missing:
         yield _finding("isolation", OK, ", ".join(f"{name}: {how}" for name, how in by_name.items()))
         return
-    text = f"not enforced on workloads here: {', '.join(missing)}"
+    text = f"these restrictions are not enforced on workloads: {', '.join(missing)}"
     fixes = dict.fromkeys(_isolation_fix(name, facts) for name in missing)
     yield _finding("isolation", WARNING, text, "; ".join(fixes))
 
 
 def _isolation_fix(name: str, facts: Facts) -> str:
     if name == "files":
-        return "files: use a kernel of 5.13 or newer with Landlock"
+        return "files: use Linux 5.13 or newer with Landlock enabled"
     if name == "syscalls":
         return "syscalls: use a kernel with CONFIG_SECCOMP_FILTER"
     if name == "engine":
-        return "engine: keep the agent's user out of the engine's group, or SWARM_DOCKER_HOST=off"
+        return (
+            "engine: remove the agent's user from the container engine's group, or set SWARM_DOCKER_HOST=off"
+        )
     if facts.device.container:
-        return "cgroups: a container cannot set them; install by pip and systemd (deploy/README.md)"
+        return (
+            "cgroups: an agent in a container cannot set them;"
+            " install the agent with pip and systemd (deploy/README.md)"
+        )
     if facts.user.uid:
-        return "cgroups: run the agent by its systemd unit, or as root"
+        return "cgroups: run the agent as a systemd service, or as root"
     return "cgroups: mount them (mount -t cgroup2 none /sys/fs/cgroup)"
 
 
 def device_tree(facts: Facts) -> Iterator[Finding]:
     """Check that a container can read the model of its board."""
     if facts.device.tree_masked:
-        text = "the device tree is masked: the kind of board may be unknown"
+        text = "the container hides the device tree, so the board model may not be detected"
         fix = "start the container with --security-opt systempaths=unconfined"
         yield _finding("device tree", WARNING, text, fix)
 
@@ -373,12 +401,19 @@ def devices(facts: Facts) -> Iterator[Finding]:
         paths = [file.path for _, result in device.lent for file in result.files] or list(device.there)
         options = " ".join(f"--device {path}" for path in paths[:_DEVICES_SHOWN])
         lends = "" if device.lent else f" -e SWARM_DEVICES={','.join(_named(paths)) or 'i2c'}"
-        text = "its container has all of /dev; with --privileged it can also use every disk of the machine"
+        text = (
+            "the agent's container has access to all of /dev;"
+            " with --privileged it can also use every disk of the machine"
+        )
         fix = (
-            f"start the container without those options, and with  {options or '--device /dev/i2c-1'}{lends}"
+            "start the container without --privileged and without mounting /dev,"
+            f" and add  {options or '--device /dev/i2c-1'}{lends}"
         )
         if device.lent and not any(result.files for _, result in device.lent):
-            fix = "start the container without those options, and give it each device as said above"
+            fix = (
+                "start the container without --privileged and without mounting /dev,"
+                " and pass each device as shown above"
+            )
         yield _finding("device access", WARNING, text, fix)
 
 
@@ -391,7 +426,12 @@ def folders(facts: Facts) -> Iterator[Finding]:
         elif closed := why_denied(folder, found.label):
             yield _finding(name, WARNING, *closed)
         elif found.unseen:
-            yield _finding(name, OK, f"{folder.path}, as the engine sees it: this program cannot look there")
+            yield _finding(
+                name,
+                OK,
+                f"{folder.path} (not checked:"
+                " the container engine uses this path, but this program cannot access it)",
+            )
         else:
             yield _finding(name, OK, folder.path)
 
@@ -400,7 +440,7 @@ def secrets(facts: Facts) -> Iterator[Finding]:
     """Check that the engine finds the secrets that this agent opens for containers."""
     if facts.device.own_memory and facts.engine.version is not None:
         text = "the engine cannot access this container's /dev/shm: container workloads get no secrets"
-        fix = "start the agent with  -v /dev/shm:/dev/shm, or leave it if they need none"
+        fix = "start the agent with  -v /dev/shm:/dev/shm, or ignore this if no container needs secrets"
         yield _finding("secrets", WARNING, text, fix)
 
 
@@ -417,7 +457,7 @@ def power(facts: Facts) -> Iterator[Finding]:
         low_now = MEANINGS[Ailment.VOLTAGE]
         yield _finding("power", WARNING, f"the supply voltage is too low: {low_now.rule}", low_now.help)
     else:
-        yield _finding("power", OK, "enough voltage")
+        yield _finding("power", OK, "the supply voltage is sufficient")
 
 
 def temperature(facts: Facts) -> Iterator[Finding]:

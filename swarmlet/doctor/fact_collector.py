@@ -141,9 +141,12 @@ def _disk(path: str) -> facts.Disk:
     sample = Sensors(place).read_disk()
     trouble = None
     if obstacle := in_its_place(path):
-        trouble = (obstacle, "move it away, or set SWARM_DATA_DIR")
+        trouble = (obstacle, "move that file away, or set SWARM_DATA_DIR")
     elif sample.disk_read_only:
-        trouble = (f"{place} is on a read-only file system", "mount it writable, or set SWARM_DATA_DIR")
+        trouble = (
+            f"{place} is on a read-only file system",
+            "mount the file system read-write, or set SWARM_DATA_DIR",
+        )
     elif not os.access(place, os.W_OK | os.X_OK, effective_ids=True):
         owner = f"{os.geteuid()}:{os.getegid()}"
         trouble = (f"{place} cannot be written by user {os.geteuid()}", f"sudo chown {owner} {place}")

@@ -33,7 +33,7 @@ BUSY_S: Final = (1.0, 2.0)
 #: Failed requests for notices in a row that are reported; one fails whenever a session ends.
 MOST_FAILURES: Final = 3
 _MOST_BYTES: Final = 256 * 1024
-_GARBAGE: Final = "answers in an unknown form"
+_GARBAGE: Final = "returned a response in an unknown format"
 
 
 class _NoAnswerError(Exception):
@@ -113,9 +113,11 @@ class MetadataService:
             if (status := status_of(head)) != HTTPStatus.TOO_MANY_REQUESTS:
                 break
         if status == HTTPStatus.UNAUTHORIZED and self._provider.token:
-            raise _NoAnswerError("gives no session token; a container on a bridge needs a hop limit of 2")
+            raise _NoAnswerError(
+                "returned no session token; a container on a bridge network needs a hop limit of 2"
+            )
         if status not in {HTTPStatus.OK, HTTPStatus.NOT_FOUND}:
-            raise _NoAnswerError(_GARBAGE if status is None else f"answers with status {status}")
+            raise _NoAnswerError(_GARBAGE if status is None else f"returned status {status}")
         return body.decode(errors="replace").strip() if status == HTTPStatus.OK else ""
 
     async def _answer(self, request: bytes, within_s: float) -> bytes:
@@ -123,7 +125,7 @@ class MetadataService:
             async with asyncio.timeout(within_s):
                 return await self._exchange(request)
         except TimeoutError:
-            raise _NoAnswerError(f"does not answer within {within_s:g} s") from None
+            raise _NoAnswerError(f"did not respond within {within_s:g} s") from None
         except OSError as failure:
             why = os.strerror(failure.errno) if failure.errno and failure.errno > 0 else "no such address"
             raise _NoAnswerError(f"cannot be reached: {why.lower()}") from None
@@ -142,12 +144,12 @@ class MetadataService:
 
 def _log_change(before: Cloud, after: Cloud) -> None:
     if after.trouble and after.instance_id:
-        _log.warning("this node sees no notice of interruption: %s", after.trouble)
+        _log.warning("this node cannot receive interruption notices: %s", after.trouble)
     elif after.trouble:
-        _log.warning("this node works without the facts of its cloud: %s", after.trouble)
+        _log.warning("this node runs without cloud metadata: %s", after.trouble)
     elif after.notice:
-        _log.warning("this node is drained: %s", after.notice)
+        _log.warning("draining this node: %s", after.notice)
     elif before.notice:
-        _log.info("the notice of interruption was withdrawn")
+        _log.info("the interruption notice was withdrawn")
     else:
-        _log.info("this machine is in a cloud", extra={"provider": after.provider, "zone": after.zone})
+        _log.info("detected a cloud provider", extra={"provider": after.provider, "zone": after.zone})

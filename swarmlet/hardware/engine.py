@@ -80,7 +80,7 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
     if docker_host == "off":
         return EngineView(None, None, "turned off by SWARM_DOCKER_HOST", Lack.OFF)
     sockets = paths(docker_host)
-    lack, reason = Lack.ABSENT, "no container engine has a socket here: " + ", ".join(sockets)
+    lack, reason = Lack.ABSENT, "no container engine socket found; tried: " + ", ".join(sockets)
     for path in sockets:
         if not os.path.exists(path):  # noqa: PTH110 - pathlib costs milliseconds at every start
             continue
@@ -88,14 +88,17 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
             version, arch = who(path, timeout_s)
         except PermissionError:
             lack = Lack.FORBIDDEN
-            reason = f"this user may not use {path}; add it to the socket's group, or run as root"
+            reason = (
+                f"this user has no permission to use {path};"
+                " add the user to the socket's group, or run as root"
+            )
         except OSError as fault:
             lack = Lack.SILENT
-            reason = f"{path} does not answer: {(fault.strerror or str(fault)).lower()}"
+            reason = f"{path} is not responding: {(fault.strerror or str(fault)).lower()}"
         else:
             if version is None:
                 lack = Lack.FOREIGN
-                reason = f"the program that answers on {path} is not a container engine"
+                reason = f"the program listening on {path} is not a container engine"
             elif is_too_old(version):
                 lack = Lack.OLD
                 oldest = api_text(OLDEST_API)
@@ -110,8 +113,8 @@ def missing_socket(docker_host: str) -> str:
     if docker_host in {"auto", "off"} or os.path.exists(docker_host):  # noqa: PTH110 - as above
         return ""
     return (
-        f"containers cannot be run here: SWARM_DOCKER_HOST names {docker_host}, where this user finds no"
-        " socket.  fix: start that engine, or correct the setting and restart the agent"
+        f"containers cannot be run here: SWARM_DOCKER_HOST is {docker_host}, but this user finds no socket"
+        " at that path.  fix: start that engine, or correct the setting and restart the agent"
     )
 
 

@@ -86,7 +86,7 @@ def without_engine(entry: Found) -> Found:
     """Return an accelerator as it is for an agent in a container that has no container engine."""
     if not entry.missing:
         return entry
-    lacks = f"the agent has no {entry.missing}; its container needs  --gpus all"
+    lacks = f"the agent cannot access {entry.missing}; its container needs  --gpus all"
     return Found(Gpu(entry.gpu.model, entry.gpu.memory_mb, lacks))
 
 
@@ -114,7 +114,7 @@ def _of_nvidia(reader: Reader, slot: str, device: PciDevice | None, index: int) 
     text = reader.text(f"{NVIDIA_CARDS}/{slot}/information")
     if text is None:
         model = None if device is None else _name_by_id(reader, device)
-        return Found(Gpu(model, lacks="NVIDIA's driver does not run, or does not show it here"))
+        return Found(Gpu(model, lacks="the NVIDIA driver is not loaded, or does not list this GPU"))
     lines = (line.partition(":") for line in text.splitlines())
     properties = {name.strip(): value.strip() for name, _, value in lines}
     minor = properties.get("Device Minor", "")
@@ -124,7 +124,7 @@ def _of_nvidia(reader: Reader, slot: str, device: PciDevice | None, index: int) 
     uuid = uuid if _UUID.match(uuid) else ""
     model, node = _full_name("NVIDIA", properties.get("Model", "")), f"/dev/nvidia{minor}"
     if properties.get("GPU Excluded") == "Yes":
-        return Found(Gpu(model, lacks="NVIDIA's driver excludes it (NVreg_ExcludedGpus)"))
+        return Found(Gpu(model, lacks="the NVIDIA driver excludes this GPU (NVreg_ExcludedGpus)"))
     return Found(Gpu(model), Card(slot, NVIDIA, index, (node,), uuid), _missing(reader, node))
 
 
@@ -140,11 +140,15 @@ def _of_others(reader: Reader, device: PciDevice, makers: list[str]) -> Found:
     model = reader.text(f"{folder}/product_name")
     named = _full_name(_MAKERS.get(device.vendor or "", ""), model) if model else _name_by_id(reader, device)
     if not nodes:
-        return Found(Gpu(named, memory, "its driver does not run"))
+        return Found(Gpu(named, memory, "the GPU's driver is not loaded"))
     if missing := _missing(reader, *nodes):
-        return Found(Gpu(named, memory, f"the agent has no {missing}; in a container it needs  --device"))
+        return Found(
+            Gpu(named, memory, f"the agent cannot access {missing}; in a container it needs  --device")
+        )
     if maker == AMD and _missing(reader, "/dev/kfd"):
-        lacks = "there is no /dev/kfd, which the driver amdgpu makes; a container needs  --device  for it"
+        lacks = (
+            "/dev/kfd, which the amdgpu driver creates, is missing; in a container, pass it with  --device"
+        )
         return Found(Gpu(named, memory, lacks))
     unique = reader.text(f"{folder}/unique_id") or ""
     uuid = f"GPU-{unique}" if re.match(r"[0-9a-f]{16}\Z", unique) and unique.strip("0") else ""

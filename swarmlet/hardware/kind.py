@@ -64,14 +64,14 @@ def judge(signs: Signs) -> DeviceKind:
     """Return the kind of device, such as ``raspberry_pi_4``, ``laptop`` or ``virtual_machine``."""
     decided = next((kind for rule in _RULES if (kind := rule(signs)) is not None), DeviceKind(None))
     if decided.name in _DIVIDED and signs.container and signs.part:
-        return DeviceKind("container", f"it is a part of a {decided.name}")
+        return DeviceKind("container", f"limited to part of a {decided.name}")
     return decided
 
 
 def _virtual(signs: Signs) -> DeviceKind | None:
     if is_virtual(signs):
-        return DeviceKind("virtual_machine", "its firmware says so")
-    return DeviceKind("virtual_machine", "its CPU says so") if signs.hypervisor else None
+        return DeviceKind("virtual_machine", "reported by the firmware")
+    return DeviceKind("virtual_machine", "the CPU reports a hypervisor") if signs.hypervisor else None
 
 
 def _board(signs: Signs) -> DeviceKind | None:
@@ -88,9 +88,9 @@ def _other_than_board(signs: Signs) -> DeviceKind | None:
     """Return the kind of a device with a device tree that is no board; a battery alone makes no laptop."""
     if signs.form is not None:
         kind = FORMS.get(signs.form)
-        return None if kind is None else DeviceKind(kind, "its device tree says so")
+        return None if kind is None else DeviceKind(kind, "reported by the device tree")
     if _DESKTOP.search(signs.model or ""):
-        return DeviceKind("desktop", "its maker calls it so")
+        return DeviceKind("desktop", "based on the product name")
     if not signs.battery:
         return None
     if signs.lid:
@@ -99,7 +99,7 @@ def _other_than_board(signs: Signs) -> DeviceKind | None:
         name.startswith("google,") for name in signs.compatible
     )
     if is_portable or chassis_type(signs.chassis) == "laptop":
-        return DeviceKind("laptop", "it has a battery, and its maker calls it so")
+        return DeviceKind("laptop", "it has a battery and a laptop's product name")
     return None
 
 
@@ -109,12 +109,12 @@ def _battery(signs: Signs) -> DeviceKind | None:
     if not signs.battery or is_server:
         return None
     chassis = chassis_type(signs.chassis)
-    contradiction = "" if chassis in {"laptop", None} else f", though its firmware says {chassis}"
+    contradiction = "" if chassis in {"laptop", None} else f", although the firmware reports {chassis}"
     return DeviceKind("laptop", f"it has a battery{contradiction}")
 
 
 def _named_server(signs: Signs) -> DeviceKind | None:
-    return DeviceKind("server", "its maker calls it so") if _is_named_server(signs) else None
+    return DeviceKind("server", "based on the product name") if _is_named_server(signs) else None
 
 
 def _is_named_server(signs: Signs) -> bool:
@@ -125,12 +125,12 @@ def _chassis(signs: Signs) -> DeviceKind | None:
     """Return the kind by the chassis in firmware, unless another sign contradicts."""
     kind = chassis_type(signs.chassis)
     if kind == "laptop" and signs.battery is False and not (signs.mains or signs.lid):
-        return DeviceKind("desktop", "it has neither battery nor lid, though its firmware says laptop")
+        return DeviceKind("desktop", "it has no battery and no lid, although the firmware reports laptop")
     if kind == "server" and signs.packages == 1 and _SMALL_CPU.search(signs.cpu or ""):
-        return DeviceKind("desktop", "no server has its CPU, though its firmware says server")
+        return DeviceKind("desktop", "it has a low-end CPU, although the firmware reports server")
     if signs.dmi and signs.chassis in _UNCHOSEN and _SERVER_CPU.search(signs.cpu or ""):
-        return DeviceKind("server", "its CPU is made for that")
-    return None if kind is None else DeviceKind(kind, "its firmware says so")
+        return DeviceKind("server", "it has a server CPU")
+    return None if kind is None else DeviceKind(kind, "reported by the firmware")
 
 
 def _sockets(signs: Signs) -> DeviceKind | None:
@@ -142,8 +142,8 @@ def _in_container(signs: Signs) -> DeviceKind | None:
     if not signs.container:
         return None
     if re.search(r"cortex-a", signs.cpu or "", re.IGNORECASE) and not signs.dmi:
-        return DeviceKind("board", "boards have its CPU, and its container hides the rest")
-    return DeviceKind("container", "its container hides the hardware")
+        return DeviceKind("board", "its CPU is typical of boards, and the container hides the other hardware")
+    return DeviceKind("container", "the container hides the hardware")
 
 
 _RULES: tuple[Callable[[Signs], DeviceKind | None], ...] = (

@@ -34,7 +34,9 @@ def require_addresses(interface: str) -> tuple[str, ...]:
     if not own:
         existing = Reader().names("/sys/class/net") or ()
         detail = (
-            "has no address" if interface in existing else f"is not here; there are {', '.join(existing)}"
+            "has no address"
+            if interface in existing
+            else f"does not exist; the available interfaces are {', '.join(existing)}"
         )
         raise error(Code.INTERFACE_UNUSABLE, interface=interface, detail=detail)
     return own
@@ -79,7 +81,7 @@ def write_inet6(raw: bytes, interface: str) -> str:
 
 _NET: Final = "/sys/class/net"
 #: The kernel's types of mobile modems, and of connections by a phone over Bluetooth.
-_KINDS: Final = {"wwan": "a mobile connection", "bluetooth": "a phone's connection"}
+_KINDS: Final = {"wwan": "a mobile connection", "bluetooth": "tethered to a phone"}
 #: Drivers of phones, and of mobile modems that act as network cards.
 _DRIVERS: Final = frozenset({"ipheth", "rndis_host"})
 _PPP: Final = "512"
@@ -105,7 +107,7 @@ def why_metered(
         return ""
     answer = ask()
     if answer is not None:
-        return f"NetworkManager says so of {name}" if answer else ""
+        return f"NetworkManager reports {name} as metered" if answer else ""
     folder = f"{_NET}/{name}"
     for line in (reader.text(f"{folder}/uevent") or "").splitlines():
         key, _, value = line.partition("=")
@@ -123,4 +125,4 @@ def why_metered(
     rows = map(str.split, (routes[0] or "").splitlines())
     is_iphone = any(row[:2] + row[7:8] == [name, *_IPHONE] for row in rows)
     is_phone = is_iphone or driver in _DRIVERS or _ANDROID in lease.lower()
-    return f"{name} is a phone's connection" if is_phone else ""
+    return f"{name} is tethered to a phone" if is_phone else ""

@@ -58,7 +58,7 @@ class Sensors:
         self._files: _Files | None = None
         self._metered = metered
         self._metered_looks = 0
-        self._why_metered = "its owner says so" if metered else ""
+        self._why_metered = "SWARM_METERED is set to yes" if metered else ""
 
     def read(self) -> Sample:
         """Return a sample; a sensor that fails gives an unknown value, never an exception."""

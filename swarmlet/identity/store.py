@@ -199,12 +199,12 @@ def absence(data_dir: str) -> SwarmletError:
     end = restore_copy.displacement(data_dir, credentials.memory.node_uid)
     if end is None and not Vault(data_dir).was_removed:
         return error(Code.AGENT_NOT_RUNNING, path=data_dir)
-    because = f": it ended because {(end or error('SWL-207')).what}"
+    because = f": the agent exited because {(end or error('SWL-207')).what}"
     return error(
         Code.AGENT_NOT_RUNNING,
         path=data_dir,
         because=because,
-        first="swarmlet leave,  then with a new token  ",
+        first="run  swarmlet leave,  then join with a new token and run  ",
     )
 
 

@@ -15,7 +15,7 @@ def why_anew(birth: Birth, now: Birth, *, was_removed: bool, has_volumes: bool) 
     is_same_boot = birth.boot_id == now.boot_id
     is_other = birth.fingerprint != now.fingerprint or same_marks(birth.marks, now.marks) is False
     if is_other and not is_same_boot:
-        return "is of another machine"
+        return "belongs to another machine"
     if not is_ephemeral_jti(birth.jti):
         return ""
     if was_removed:
@@ -23,5 +23,5 @@ def why_anew(birth: Birth, now: Birth, *, was_removed: bool, has_volumes: bool) 
     if has_volumes:
         return ""
     if not is_same_boot:
-        return "is of an earlier boot"
-    return "" if birth.jti == now.jti else "joined with another token"
+        return "is from an earlier boot"
+    return "" if birth.jti == now.jti else "was created with another token"

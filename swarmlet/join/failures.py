@@ -59,8 +59,8 @@ _ODD = (6, 1.0)
 _MAY_HAVE_TAKEN_IT = frozenset({"timed-out", "reset", "closed"})
 #: The advice after a request was sent; the key is whether the next run has the same token.
 _SENT = {
-    True: "the token may have been used, and the same command within 10 minutes asks with the same key",
-    False: "this device may be listed already, and the same command asks to be approved again",
+    True: "the token may have been used; run the same command within 10 minutes to resume this join",
+    False: "this device may already be listed; run the same command to request approval again",
 }
 
 

@@ -193,7 +193,7 @@ class _Joining:
         except ConnectionClosedError as end:
             return ev.Closed(end.closed.reason, end.closed.detail)
         except TimeoutError:
-            return ev.Closed("timed-out", "it does not read")
+            return ev.Closed("timed-out", "sending the request timed out")
         return None
 
     def _hang_up(self) -> None:

@@ -161,7 +161,10 @@ class JoinMachine:
     def _on_started(self, event: ev.Started, now: float) -> list[ev.Action]:
         self._rounds.begin(now)
         over_s = event.wall_ms / 1000 - self._plan.expires_s
-        hint = "by this device's clock the token expired {} ago; the cluster's clock decides"
+        hint = (
+            "according to this device's clock the token expired {} ago;"
+            " trying anyway, because only the cluster's clock counts"
+        )
         hints: list[ev.Action] = [ev.Note(hint.format(steps.span(over_s)))] if over_s > 60 else []
         return hints + self._next(now)
 
@@ -178,7 +181,7 @@ class JoinMachine:
 
     def _on_opened(self, event: ev.Opened, now: float) -> list[ev.Action]:
         if len(event.exporter) != 32:
-            return self._give_up(unexpected("it has no exporter"), now)
+            return self._give_up(unexpected("the TLS session provides no exporter value"), now)
         self.state = State.OPEN
         self._opened_at = now
         self._exporter = event.exporter
@@ -194,7 +197,9 @@ class JoinMachine:
             return self._admit(message, now)
         if isinstance(message, Refused):
             return self._refused(message, now)
-        return self._give_up(unexpected(f"it sent {type(message).__name__} out of turn"), now)
+        return self._give_up(
+            unexpected(f"the server sent an unexpected {type(message).__name__} message"), now
+        )
 
     def _on_garbled(self, event: ev.Garbled, now: float) -> list[ev.Action]:
         return [] if self.state is State.SAVING else self._give_up(unexpected(event.detail), now)
@@ -206,8 +211,8 @@ class JoinMachine:
         if self.state is State.WAITING:
             return self._next(now)
         if self.state is State.RESOLVING:
-            return self._on_unresolved(ev.Unresolved("the name server did not answer in time"), now)
-        return self._give_up(ev.Closed("timed-out", "no answer in time"), now)
+            return self._on_unresolved(ev.Unresolved("the DNS lookup timed out"), now)
+        return self._give_up(ev.Closed("timed-out", "the connection timed out"), now)
 
     def _on_saved(self, event: ev.Saved, _now: float) -> list[ev.Action]:
         admitted = self._admitted
@@ -219,10 +224,12 @@ class JoinMachine:
         name = steps.plain(admitted.name, 63)
         actions.append(ev.Report(steps.IDENTITY, steps.identified(name, valid_s, self._plan.data_dir)))
         if admitted.inherits:
-            actions.append(ev.Note(f"this device replaces {name}, and has its name and labels"))
+            actions.append(ev.Note(f"this device replaces {name}, and takes over its name and labels"))
         elif admitted.name != self._plan.name and not is_ephemeral_uid(admitted.node_uid):
             actions.append(
-                ev.Note(f"the name {self._plan.name} is taken in this cluster; this node is {name}")
+                ev.Note(
+                    f"the name {self._plan.name} is already used in this cluster; this node is named {name}"
+                )
             )
         if admitted.replaced:
             actions.append(ev.Note("this device was in the cluster before; its old entry was replaced"))
@@ -296,7 +303,9 @@ class JoinMachine:
         if common_version(challenge) is None:
             return self._give_up(ev.Closed("protocol-version", str(challenge.protocol)), now)
         if challenge.cluster_id != self._plan.cluster_id:
-            return self._give_up(unexpected("it is another cluster under the same key"), now)
+            return self._give_up(
+                unexpected("the server belongs to a different cluster with the same key"), now
+            )
         self.state = State.ASKED
         self._rounds.record_request(now)
         rtt_ms = (self._opened_at - self._dialled_at) * 1000
@@ -310,7 +319,7 @@ class JoinMachine:
 
     def _admit(self, admitted: Admitted, now: float) -> list[ev.Action]:
         if not admitted.chain or admitted.settings.cluster_id != self._plan.cluster_id:
-            return self._give_up(unexpected("its admission is not for this token's cluster"), now)
+            return self._give_up(unexpected("the server's response is not for this token's cluster"), now)
         self._admitted = admitted
         self.state = State.SAVING
         return [ev.SetTimer(None), ev.Save(admitted)]
@@ -323,7 +332,7 @@ class JoinMachine:
             self.state = State.WAITING
             return [
                 ev.Hangup(),
-                ev.Note(f"the cluster is busy; asking again in {steps.span(wait_s)}"),
+                ev.Note(f"the cluster is busy; retrying in {steps.span(wait_s)}"),
                 ev.SetTimer(wait_s),
             ]
         code, fields = refusal(refused, self._plan.expires_s, self._plan.name)
@@ -334,7 +343,9 @@ class JoinMachine:
         """Fail with the most informative failure."""
         worst = self._worst
         if worst is None:
-            return self._fail(Code.UNREACHABLE, {"address": "the cluster", "detail": "no address is known"})
+            return self._fail(
+                Code.UNREACHABLE, {"address": "the cluster", "detail": "no address is configured"}
+            )
         if self._plan.timeout_s is not None and self._rounds.insists:
             return self._fail(*given_up(worst, self._target_of(worst), self._plan.timeout_s))
         return self._fail(worst.code, worst.fields)

@@ -140,7 +140,7 @@ class _Pairing:
             )
             offer = await self._ask(session, request, m.PairOffer, cluster)
             if len(offer.random) != RANDOM:
-                raise self._failed(ValueError("its random value is none"))
+                raise self._failed(ValueError("the server sent an invalid random value"))
             pending = await self._ask(session, m.PairReveal(offer.pairing, value), m.PairPending, cluster)
             code = code_of(
                 Transcript(
@@ -159,12 +159,10 @@ class _Pairing:
 
     def _show(self, agreement: _Agreement, left_s: float) -> None:
         key = f"SHA256:{self._asker.key.hex()[:16]}..."
-        self._steps.note(
-            f"asked {agreement.cluster} at {self._asker.address}, key {key}, to take this device"
-        )
+        self._steps.note(f"sent a join request to {agreement.cluster} at {self._asker.address}, key {key}")
         self._steps.show(f"pairing code: {agreement.code}   good for {st.span(math.ceil(left_s))}")
         self._steps.show(
-            f"on the coordinator, if  stratoswarm nodes pending  shows the same:"
+            "on the coordinator, check that  stratoswarm nodes pending  shows the same code, then run:"
             f"  stratoswarm nodes approve {agreement.code}"
         )
 
@@ -195,7 +193,7 @@ class _Pairing:
         if isinstance(answer, m.Refused):
             raise self._refused(answer, agreement.cluster, agreement.code)
         if not isinstance(answer, m.PairApproved | m.PairPending):
-            raise self._failed(ValueError(f"it sent {type(answer).__name__} out of turn"))
+            raise self._failed(ValueError(f"the server sent an unexpected {type(answer).__name__} message"))
         return answer
 
     def _checked(self, signed: bytes, agreement: _Agreement) -> Token:
@@ -208,7 +206,7 @@ class _Pairing:
             ) from None
         claims = Claims.from_tuple(token.claims)
         if self._asker.key not in claims.ca_pins or claims.cluster_id.hex() != agreement.cluster_id:
-            detail = "it is for another cluster than the one that was asked"
+            detail = "the approval is for a different cluster"
             raise error(Code.PAIRING_FORGED, address=self._asker.address, detail=detail)
         return token
 
@@ -222,7 +220,9 @@ class _Pairing:
             opened = await connection.opened(2 * CONNECT_S)
             challenge = await connection.receive(REPLY_S)
             if not isinstance(challenge, m.Challenge):
-                raise self._failed(ValueError(f"it sent {type(challenge).__name__} out of turn"))
+                raise self._failed(
+                    ValueError(f"the server sent an unexpected {type(challenge).__name__} message")
+                )
             if m.common_version(challenge) is None:
                 raise self._closed(Closed("protocol-version", str(challenge.protocol)))
             yield _Session(connection, opened.exporter, challenge)
@@ -235,7 +235,7 @@ class _Pairing:
         if isinstance(answer, m.Refused):
             raise self._refused(answer, cluster, "-")
         if not isinstance(answer, kind):
-            raise self._failed(ValueError(f"it sent {type(answer).__name__} out of turn"))
+            raise self._failed(ValueError(f"the server sent an unexpected {type(answer).__name__} message"))
         return answer
 
     def _refused(self, refused: m.Refused, cluster: str, code: str) -> SwarmletError:
@@ -254,7 +254,7 @@ class _Pairing:
         elif isinstance(fault, NativeError):
             closed = Closed(fault.args[0], fault.args[-1])
         elif isinstance(fault, TimeoutError):
-            closed = Closed("timed-out", "no answer in time")
+            closed = Closed("timed-out", "the connection timed out")
         else:
             closed = unexpected(str(fault))
         return self._closed(closed, proven=proven)

@@ -75,7 +75,7 @@ def trusted(pin: bytes) -> str:
 def identified(name: str, valid_s: float, data_dir: str) -> str:
     """Return the text of step 4."""
     # Certificates begin an hour early and were issued some milliseconds ago: show 23.9999 h as 24 h.
-    return f"certificate for {name}, valid {span(valid_s + 60)}, renews itself, saved in {data_dir}"
+    return f"certificate for {name}, valid {span(valid_s + 60)}, renewed automatically, saved in {data_dir}"
 
 
 def classified(node_class: str, suitability: tuple[str, ...]) -> str:

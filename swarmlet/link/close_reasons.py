@@ -29,18 +29,18 @@ _SHOWN_KEY = 23
 
 #: Ends that say no more than "cannot be reached".
 _UNREACHED = {
-    "unreachable": "no route to it",
-    "address-unavailable": "this machine has no address for it",
-    "connection-refused": "nothing listens there",
-    "timed-out": "it did not answer in time",
-    "reset": "it cut the connection",
-    "closed": "it closed the connection before it answered",
+    "unreachable": "no route to host",
+    "address-unavailable": "this machine has no IP address that can reach that host",
+    "connection-refused": "connection refused",
+    "timed-out": "the connection timed out",
+    "reset": "the connection was reset",
+    "closed": "the server closed the connection without responding",
 }
 #: The same for a connection that was in use.
 _LOST = {
     **_UNREACHED,
-    "closed": "it closed the connection",
-    "lease-lapsed": "heartbeats went unanswered",
+    "closed": "the server closed the connection",
+    "lease-lapsed": "the coordinator stopped responding to heartbeats",
     "shutdown": "the coordinator is shutting down",
 }
 
@@ -63,10 +63,10 @@ def ending_of(reason: str, detail: str, address: str, *, in_use: bool = False) -
         return distrusted
     if reason == "protocol-version":
         fields = {"address": address, "theirs": detail, "ours": str(PROTOCOL_VERSION)}
-        return Ending(Code.PROTOCOL_VERSION, fields, f"it speaks protocol version {detail}")
+        return Ending(Code.PROTOCOL_VERSION, fields, f"the server uses protocol version {detail}")
     if reason == "name-unresolved":
         host = address.rpartition(":")[0] or address
-        return Ending(Code.NAME_UNRESOLVED, {"host": host, "detail": detail}, "the name has no address")
+        return Ending(Code.NAME_UNRESOLVED, {"host": host, "detail": detail}, "cannot resolve the host name")
     return Ending(Code.NOT_SWARMLET, {"address": address, "detail": detail or reason}, detail or reason)
 
 
@@ -75,12 +75,14 @@ def _distrusted(reason: str, detail: str, address: str) -> Ending | None:
     if reason == "pin-mismatch":
         keys = {side: _short(text) for side, text in keys_in(detail).items()}
         fields = {"address": address, "found": "?", "expected": "?", **keys}
-        return Ending(Code.PIN_MISMATCH, fields, "its key is not the one in the token")
+        return Ending(Code.PIN_MISMATCH, fields, "the server's key does not match the token")
     if reason == "certificate-role":
-        return Ending(Code.CERTIFICATE_ROLE, {"address": address}, "it is not a coordinator")
+        return Ending(Code.CERTIFICATE_ROLE, {"address": address}, "the server is not a coordinator")
     if reason == "certificate-invalid":
         return Ending(
-            Code.CERTIFICATE_INVALID, {"address": address, "detail": detail}, "its certificate is not valid"
+            Code.CERTIFICATE_INVALID,
+            {"address": address, "detail": detail},
+            "the server's certificate is not valid",
         )
     return None
 

@@ -69,7 +69,7 @@ def _shake(tunnel: Tunnel, server: socket.socket) -> None:
         server.sendall(tunnel.to_send())
         received = server.recv(_PIECE)
         if not received:
-            raise ConnectionResetError("it hung up")
+            raise ConnectionResetError("the server closed the connection")
     server.sendall(tunnel.to_send())
 
 

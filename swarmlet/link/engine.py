@@ -362,7 +362,7 @@ class Connection:
             self._waiting_bytes += len(frame.payload)
             self._frames.append(frame)
         elif self._cause is None:
-            self.explain_end("protocol", "more was sent than this side can take")
+            self.explain_end("protocol", "the peer sent more data than can be buffered")
             self._engine.close(self.number, "protocol")
 
     async def _wait(self) -> None:

@@ -89,8 +89,8 @@ async def _carry(
                 near.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 ended = splices.join(near.fileno(), far.fileno())
     except (OSError, NativeError) as failure:
-        why = getattr(failure, "strerror", None) or str(failure) or "it did not answer in time"
-        on_failure(f"the proxy {proxy.address} did not connect: {why}")
+        why = getattr(failure, "strerror", None) or str(failure) or "the connection timed out"
+        on_failure(f"failed to connect through the proxy {proxy.address}: {why}")
     else:
         with contextlib.suppress(OSError, NativeError):  # the connection reports its own end
             await ended
@@ -119,13 +119,13 @@ async def _ask(connection: socket.socket, proxy: HttpProxy, target: Address) -> 
     while b"\r\n\r\n" not in answer:
         part = await loop.sock_recv(connection, _MOST_ANSWER)
         if not part or len(answer) > _MOST_ANSWER:
-            raise ConnectionError("it does not answer as an HTTP proxy")
+            raise ConnectionError("the server is not an HTTP proxy")
         answer += part
     status = answer.partition(b" ")[2][:3].decode("ascii", "replace")
     if not status.startswith("2"):
         hint = (
-            "write http://USER:PASSWORD@HOST:PORT"
+            "set the proxy as http://USER:PASSWORD@HOST:PORT"
             if status == "407"
-            else f"it has to allow port {target.port}"
+            else f"the proxy must allow port {target.port}"
         )
-        raise ConnectionError(f"it answered with the status {status}: {hint}")
+        raise ConnectionError(f"the proxy returned status {status}: {hint}")

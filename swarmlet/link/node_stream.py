@@ -16,7 +16,7 @@ from swarmlet.link.stream_messages import StreamClose, StreamOpened
 
 #: Seconds of silence after which to check whether a node answers at all.
 QUIET_S = 3.0
-SILENT = "it does not answer"
+SILENT = "the node is not responding"
 AT_ONCE = "it ended at once"
 #: Most bytes of an answer that is read whole.
 _MOST_BYTES = 4 * 1024 * 1024
@@ -109,9 +109,9 @@ class NodeStream:
                 self._number, source, sink, credit=credit, window=self._window, **options
             )
         except NativeError as failure:
-            raise self._broken(f"the coordinator cannot carry the stream: {failure.args[-1]}") from None
+            raise self._broken(f"the coordinator cannot relay the stream: {failure.args[-1]}") from None
         if not self._is_carrying:
-            raise self._broken("the connection to it ended")
+            raise self._broken("the connection to the node was closed")
 
     async def _end(self) -> StreamClose:
         carried = await self._carried
@@ -157,7 +157,7 @@ class NodeStream:
 
     def lost(self) -> None:
         """End the stream, because the connection ended."""
-        failure = self._broken("the connection to it ended")
+        failure = self._broken("the connection to the node was closed")
         self.on_closed(StreamClose(self._number, failure.code, failure.fields))
         # The engine's own event will not reach this stream any more.
         self.on_carried(Carried(0, self._number, 0, 0, errno.ECANCELED))

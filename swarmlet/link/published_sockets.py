@@ -67,7 +67,11 @@ class LimitWarnings:
     def refuse(self, client: socket.socket, port: ShareKey, holder: str) -> None:
         """Reset a connection to a port that has its share of ``holder``, and warn of that."""
         reset(client)
-        self.warn("a published port refuses connections", port, why=f"it has its share of {holder}")
+        self.warn(
+            "a published port is refusing connections",
+            port,
+            why=f"the port has reached its share of the connection limit of {holder}",
+        )
 
 
 class Acceptor:
@@ -102,7 +106,7 @@ class Acceptor:
 
     def _admit(self, client: socket.socket, port: ShareKey, serve: _Serve) -> None:
         if self.shares.is_nearly_full(self.limit):
-            text = "a published port has nearly as many connections as it can"
+            text = "a published port is close to its connection limit"
             self._warnings.warn(text, port, open=self.shares.total, most=self.limit)
         if self.shares.has_room(port, self.limit):
             client.setblocking(False)  # noqa: FBT003 - the parameter has no name

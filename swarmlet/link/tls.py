@@ -70,7 +70,7 @@ def server_context(chain: bytes, key: bytes) -> Context:
             file.write(key + b"\n" + chain)
         context.load_cert_chain(f"/proc/self/fd/{memory}")
     except (ssl.SSLError, OSError) as failure:
-        raise ValueError(f"the certificate and its key do not fit together ({failure})") from None
+        raise ValueError(f"the certificate and its key do not match ({failure})") from None
     finally:
         os.close(memory)
     return context

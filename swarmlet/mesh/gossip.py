@@ -146,7 +146,7 @@ class Gossiping:
                 self._leave_soon()
         except (_native.NativeError, ValueError) as fault:
             self._granted, self.trouble = None, str(fault.args[-1])
-            _log.warning("this node does not gossip: %s", self.trouble)
+            _log.warning("gossip is off on this node: %s", self.trouble)
 
     def _measured(self, request: MeshMeasure) -> MeshMeasured:
         member = next(
@@ -182,14 +182,14 @@ class Gossiping:
             self.trouble = (
                 f"the cluster sees this node at {grant.host}, which is not an address of this device (NAT?)"
             )
-            _log.info("members cannot reach this node by UDP: %s", self.trouble)
+            _log.info("other nodes cannot reach this node by UDP: %s", self.trouble)
             return
         self.trouble = ""
         port = parse_address(self.address).port
         _log.info("gossiping", extra={"address": self.address})
         if self._place.insisted and port != self._place.port:
-            warning = f"UDP port {self._place.port} is taken{holder_of(self._place.port, udp=True)}"
-            _log.warning("%s; members reach this node at %d instead", warning, port)
+            warning = f"UDP port {self._place.port} is in use{holder_of(self._place.port, udp=True)}"
+            _log.warning("%s; other nodes reach this node on port %d instead", warning, port)
 
     # ---- events of the mesh
 
@@ -201,7 +201,7 @@ class Gossiping:
         if event.what == "removed":
             self.removals.add(event.detail)
         elif event.what == "no-udp":
-            self.trouble = "nobody answers by UDP: a firewall or a router lets none through"
+            self.trouble = "no other node responds over UDP: a firewall or a router blocks it"
         elif event.what == "udp":
             self.trouble = ""
         # The coordinator logs its own decisions; a new member receives one for each member that is down.
@@ -210,7 +210,7 @@ class Gossiping:
         extra = {"about": event.about, "why": event.why}
         if event.what == "event":
             level, extra = logging.INFO, {"from": event.about, "text": event.detail.decode(errors="replace")}
-        _log.log(level, "the mesh tells: %s", event.what, extra=extra)
+        _log.log(level, "gossip event: %s", event.what, extra=extra)
 
     def members(self) -> tuple[MeshView, ...]:
         """Return all members in the view of this node, itself first."""

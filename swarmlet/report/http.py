@@ -109,9 +109,9 @@ async def _handle(connection: socket.socket, routes: Mapping[str, Route] | None)
     try:
         async with asyncio.timeout(REQUEST_S):
             request = await _read(connection, wire)
-        response = failure(400, "no request came") if request is None else _answer(request, routes)
+        response = failure(400, "no request was received") if request is None else _answer(request, routes)
     except h11.RemoteProtocolError as fault:
-        response = failure(fault.error_status_hint, "this is no request that can be served")
+        response = failure(fault.error_status_hint, "the request is not valid HTTP")
     except TimeoutError:
         response = failure(408, "the request took too long")
     if wire.our_state not in {h11.IDLE, h11.SEND_RESPONSE}:
@@ -127,7 +127,7 @@ async def _handle(connection: socket.socket, routes: Mapping[str, Route] | None)
 
 def _answer(request: Request, routes: Mapping[str, Route] | None) -> Response:
     if routes is None:
-        return failure(403, "workloads may not ask the agent that runs them")
+        return failure(403, "workloads are not allowed to use the agent's local API")
     try:
         return answer(request, routes)
     except Exception:  # noqa: BLE001 - it is logged with its traceback

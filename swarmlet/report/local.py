@@ -84,7 +84,9 @@ def refusals(data_dir: str, timeout_s: float) -> Iterator[None]:
     except PermissionError:
         raise error(Code.FORBIDDEN, user=str(os.geteuid()), role="owner of the agent") from None
     except TimeoutError:
-        raise error(Code.TIMED_OUT, what_waited="the agent's answer", seconds=f"{timeout_s:.0f}") from None
+        raise error(
+            Code.TIMED_OUT, what_waited="the request to the agent", seconds=f"{timeout_s:.0f}"
+        ) from None
     except OSError:
         raise error(Code.AGENT_NOT_RUNNING, path=data_dir) from None
 

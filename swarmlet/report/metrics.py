@@ -61,15 +61,19 @@ GAUGES: tuple[tuple[str, str, str], ...] = (
         "cpu_percent",
         "CPU use of the device, all cores together, 0 to 100.",
     ),
-    ("swarmlet_memory_usage_bytes", "memory_used", "Memory in use on the device, or of its cgroup limit."),
+    (
+        "swarmlet_memory_usage_bytes",
+        "memory_used",
+        "Memory in use on the device, or in the agent's cgroup if that has a limit.",
+    ),
     ("swarmlet_workloads_active", "workloads_active", "Replicas preparing, running or stopping."),
     (
         "swarmlet_cluster_heartbeat_success",
         "heartbeat_success",
-        "1 while heartbeats are acknowledged and the lease is held, else 0.",
+        "1 while the coordinator acknowledges heartbeats and counts the node as alive, else 0.",
     ),
     ("swarmlet_memory_total_bytes", "memory_total", "Memory of the device, or its cgroup limit."),
-    ("swarmlet_cluster_connected", "connected", "1 while a session with the coordinator is established."),
+    ("swarmlet_cluster_connected", "connected", "1 while the node is connected to the coordinator, else 0."),
     (
         "swarmlet_certificate_expiry_timestamp_seconds",
         "certificate_expiry_s",
@@ -78,15 +82,15 @@ GAUGES: tuple[tuple[str, str, str], ...] = (
     (
         "swarmlet_clock_skew_seconds",
         "clock_skew_s",
-        "This device's clock minus the coordinator's; nothing here depends on it.",
+        "This device's clock minus the coordinator's clock; for information only.",
     ),
-    ("swarmlet_temperature_celsius", "temperature_c", "The warmest CPU sensor."),
+    ("swarmlet_temperature_celsius", "temperature_c", "Temperature of the hottest CPU sensor."),
     ("swarmlet_disk_free_bytes", "disk_free", "Free space in the file system of the data directory."),
     ("swarmlet_agent_resident_memory_bytes", "resident_memory", "Resident memory of the agent itself."),
     (
         "swarmlet_health",
         "health",
-        "0 healthy, 1 something needs attention, 2 the node should not get work.",
+        "0 healthy, 1 degraded, 2 failing: the node should not get workloads.",
     ),
 )
 
@@ -138,24 +142,24 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
         if value is not None:
             yield GaugeMetricFamily(name, meaning, value=float(value))
     ailments = GaugeMetricFamily(
-        "swarmlet_ailment", "1 while this is wrong with the device, else 0.", labels=["ailment"]
+        "swarmlet_ailment", "1 while the node has the condition in the label, else 0.", labels=["ailment"]
     )
     for ailment in Ailment:
         ailments.add_metric([ailment.value], float(ailment in snapshot.ailments))
     yield ailments
     yield _both_ways(
         "swarmlet_network_bytes",
-        "Bytes over the device's network interfaces since boot.",
+        "Bytes sent and received on the device's network interfaces since boot.",
         (snapshot.net_rx, snapshot.net_tx),
     )
     yield _both_ways(
         "swarmlet_cluster_link_bytes",
-        "Bytes over the connection to the cluster since the agent started.",
+        "Bytes sent and received on the connection to the cluster since the agent started.",
         (snapshot.link_rx, snapshot.link_tx),
     )
     members = GaugeMetricFamily(
         "swarmlet_gossip_members",
-        "Members as this node's gossip sees them, itself included.",
+        "Cluster members known to this node through gossip, including this node.",
         labels=["state"],
     )
     for state, count in sorted(snapshot.gossip_members.items()):
@@ -163,12 +167,12 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
     yield members
     yield _both_ways(
         "swarmlet_gossip_packets",
-        "Gossip packets of members since the agent started.",
+        "Gossip packets sent and received since the agent started.",
         (snapshot.gossip_rx, snapshot.gossip_tx),
     )
     yield CounterMetricFamily(
         "swarmlet_gossip_dropped",
-        "Datagrams that were no gossip of a member: junk, forged, replayed, of an epoch that is over.",
+        "UDP packets dropped by gossip: malformed, forged, replayed, or encrypted with an expired key.",
         value=float(snapshot.gossip_dropped),
     )
     yield CounterMetricFamily(
@@ -178,23 +182,25 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
     )
     yield SummaryMetricFamily(
         "swarmlet_cluster_heartbeat_rtt_seconds",
-        "Seconds from the sending of heartbeats to their acknowledgement by the coordinator.",
+        "Round-trip time of heartbeats to the coordinator, in seconds.",
         count_value=snapshot.heartbeats_acked,
         sum_value=snapshot.heartbeats_acked_us / 1e6,
     )
     yield CounterMetricFamily(
         "swarmlet_cluster_reconnects",
-        "Sessions with the coordinator after the first.",
+        "Reconnections to the coordinator since the agent started.",
         value=float(snapshot.reconnects),
     )
     if snapshot.disk_written is not None:
         yield CounterMetricFamily(
             "swarmlet_disk_written_bytes",
-            "Bytes the agent itself caused to be written to disk: 0 while idle.",
+            "Bytes that the agent itself has written to disk; does not grow while idle.",
             value=float(snapshot.disk_written),
         )
     build = GaugeMetricFamily(
-        "swarmlet_build_info", "Always 1; the build is in the labels.", labels=["version", "target"]
+        "swarmlet_build_info",
+        "Always 1; the labels contain the version and the build target.",
+        labels=["version", "target"],
     )
     build.add_metric([snapshot.version, snapshot.target], 1.0)
     yield build

@@ -77,14 +77,14 @@ def judge(sample: Sample, before: Collection[Ailment] = ()) -> Verdict:
 def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     if sample.disk_read_only:
         why = "the disk is read-only: running workloads keep running, but the node gets no new workloads"
-        return _Finding(Ailment.READ_ONLY, why, "look into the system's log, and mount it writable")
+        return _Finding(Ailment.READ_ONLY, why, "check the system log, and remount the disk read-write")
     if sample.disk_free is None or not sample.disk_total:
         return None
     free_mb = sample.disk_free // 1_000_000
     full = min(DISK_FULL_BYTES, int(sample.disk_total * FULL_SHARE))
     if sample.disk_free < full * (2 if Ailment.FULL in before else 1):
         why = f"the disk is full: {free_mb} MB are free, so the node gets no new workloads"
-        return _Finding(Ailment.FULL, why, "stop the workload that fills it, or free space")
+        return _Finding(Ailment.FULL, why, "stop the workload that fills the disk, or free some space")
     if sample.disk_free < min(DISK_BYTES, int(sample.disk_total * DISK_SHARE)):
         return _Finding(
             Ailment.NEARLY_FULL, f"the disk is nearly full: {free_mb} MB are free", "free some space"
@@ -104,8 +104,8 @@ def _battery(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     if sample.battery_left is None or sample.battery_left >= least:
         return None
     why = (
-        f"the battery is nearly empty ({sample.battery_left:.0f} %): what runs continues, new workloads is"
-        " not taken"
+        f"the battery is nearly empty ({sample.battery_left:.0f} %):"
+        " running workloads keep running, but the node gets no new workloads"
     )
     return _Finding(Ailment.BATTERY, why, "plug the device in")
 
@@ -122,8 +122,8 @@ def _heat(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     degrees, throttles_at = sample.temperature_c, sample.throttles_at_c
     if not is_hot(degrees, throttles_at, was_hot=Ailment.HOT in before):
         return None
-    why = f"the CPU is hot: {degrees:.0f} C, and it slows down at {throttles_at:.0f} C"
-    return _Finding(Ailment.HOT, why, "cool the device, or give it less work")
+    why = f"the CPU is hot: {degrees:.0f} C, and it throttles at {throttles_at:.0f} C"
+    return _Finding(Ailment.HOT, why, "cool the device, or run fewer workloads on it")
 
 
 def to_reading(sample: Sample, *, health: Health, workloads: int) -> Reading:

@@ -59,7 +59,7 @@ def answer(request: Request, routes: Mapping[str, Route]) -> Response:
     if route is None:
         return failure(404, f"there is no such path; try {' '.join(sorted(routes))}")
     if request.method != "GET":
-        return failure(405, "only GET is served here", ("Allow", "GET"))
+        return failure(405, "only GET requests are allowed", ("Allow", "GET"))
     return route(request)
 
 
@@ -69,7 +69,7 @@ def refusal(request: Request) -> Response | None:
         return failure(403, "the Host header must be localhost, 127.0.0.1 or [::1]")
     origins = request.all("origin")
     if origins and not _own([origin.removeprefix("http://") for origin in origins]):
-        return failure(403, "requests from other origins are not served")
+        return failure(403, "cross-origin requests are not allowed")
     return None
 
 

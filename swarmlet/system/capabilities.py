@@ -34,11 +34,14 @@ def lack_in(status: str, cgroups: str) -> Lack | None:
     missing = _missing(status, "CapEff")
     if not missing:
         return None
-    why = f"the agent runs as root without {' and '.join(missing)}, so it can start no process"
+    why = f"the agent runs as root without {' and '.join(missing)}, so it cannot start processes"
     name = unit_in(cgroups)
     if not name:
         added = " ".join(f"--cap-add {name.removeprefix('CAP_')}" for name in missing)
-        return Lack(why, f"start it with them (a container with  {added}),  or as another user")
+        return Lack(
+            why,
+            f"start the agent with these capabilities (in a container, add  {added}),  or as another user",
+        )
     # With User=root and a filter of system calls, systemd 257 takes CAP_SETUID although the bounds allow it.
     bounded = _missing(status, "CapBnd")
     line = f"CapabilityBoundingSet={' '.join(bounded)}" if bounded else "User="

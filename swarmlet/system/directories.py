@@ -64,8 +64,10 @@ def failure(path: str, fault: OSError, why: _Why = why_refused) -> SwarmletError
         )
     mount = mounted(path)
     if mount is not None and mount.is_far:  # there root has no rights, and no command of this machine helps
-        user = f"the system it comes from has to let user {os.geteuid()} write and lock there"
-        detail = f"{why(path, fault)}; it is on {mount}, and {user}"
+        user = (
+            f"the machine that serves this file system must allow user {os.geteuid()} to write and lock files"
+        )
+        detail = f"{why(path, fault)}; the directory is on {mount}, and {user}"
         return error(Code.DATA_DIR_UNWRITABLE, path=path, detail=detail)
     if fault.errno in {errno.EACCES, errno.EPERM} and (owner := _foreign_owner(path)) is not None:
         ids = {"uid": str(os.geteuid()), "gid": str(os.getegid())}
@@ -84,9 +86,9 @@ def _foreign_owner(path: str) -> int | None:
 def _other_limit(path: str, fault: OSError) -> str:
     """Return which limit was reached on a disk that is not full of data, if any."""
     if fault.errno == errno.EDQUOT:
-        return f"user {os.geteuid()} has used up what it may have there (its quota)"
+        return f"user {os.geteuid()} has exceeded the disk quota"
     with contextlib.suppress(OSError):
         disk = os.statvfs(nearest(path))
         if disk.f_files and not disk.f_favail:
-            return "its disk holds as many files as it can (inodes), whatever room is left; remove some files"
+            return "the disk has run out of inodes; remove some files"
     return ""

@@ -26,13 +26,15 @@ def missing_disk(
     mark = Path(data_dir, KNOWN, folder.name)
     known = _read(mark).removesuffix("\n")
     listed = unmounted(mounts, path, map(os.path.realpath, fstab_points(_read(Path(FSTAB)))))
-    ways = [f"take it out of {FSTAB}"] if listed else []
+    ways = [f"remove it from {FSTAB}"] if listed else []
     if was_there := known.startswith("/") and bool(mounts) and is_away(mounts, path, known):
         ways.append(f"run  rm {shlex.quote(str(mark))}")
     if not ways:
         return None
     trouble = f"the disk that holds {folder.path} is not mounted at {known if was_there else listed}"
-    return FoundFolder(trouble, f"mount it; if it is gone permanently, {' and '.join(ways)}", is_away=True)
+    return FoundFolder(
+        trouble, f"mount the disk; if the disk is gone permanently, {' and '.join(ways)}", is_away=True
+    )
 
 
 def remember_disk(folder: ListedFolder, path: str, mounts: Sequence[Mount], data_dir: str) -> None:

@@ -65,7 +65,7 @@ def request(  # noqa: PLR0913 - the parts of a request
 def _read_head(stream: IO[bytes]) -> dict[bytes, bytes]:
     status, headers = status_of(stream.readline(LIMIT)), {}
     if status is None:
-        raise OSError("it does not speak as an engine does")
+        raise OSError("the response is not from a container engine")
     while line := stream.readline(LIMIT).strip():
         name, _, value = line.partition(b":")
         headers[name.lower()] = value.strip()

@@ -24,7 +24,7 @@ _MARKS: Final = (coordinator_paths.LOCK, coordinator_paths.AGENT_SOCKET, "volume
 def why_refused(source: str, project: str, node_dir: str) -> str:
     """Return why the node of ``stratoswarm up`` may not mount a path that has no links; else nothing."""
     if source != os.path.normpath(source) or not is_in(source, project):
-        return f"it is outside the project {project}"
+        return f"the path is outside the project {project}"
     near = [Path(source), *Path(source).parents]
     with contextlib.suppress(OSError), os.scandir(source) as entries:
         near += (Path(entry) for entry in entries if entry.is_dir(follow_symlinks=False))

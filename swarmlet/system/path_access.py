@@ -48,5 +48,5 @@ def in_its_place(path: str) -> str:
     """Return what blocks a directory at ``path`` or above it; empty when nothing does."""
     path = nearest(path)
     if os.path.islink(path) and not os.path.exists(path):  # noqa: PTH110, PTH114
-        return f"{path} is a link to {os.readlink(path)}, which is not there"  # noqa: PTH115
-    return "" if os.path.isdir(path) else f"{path} is a file and no directory"  # noqa: PTH112
+        return f"{path} is a link to {os.readlink(path)}, which does not exist"  # noqa: PTH115
+    return "" if os.path.isdir(path) else f"{path} is a file, not a directory"  # noqa: PTH112

@@ -74,5 +74,5 @@ def what_is_lost(mode: int, owner: int, user: int) -> str | None:
     """Return how a file that ``user`` made with mode 0600 differs from that, or ``None``."""
     if owner != user:
         squashed = " (root_squash)" if user == 0 else ""
-        return f"what user {user} writes belongs to user {owner}{squashed}"
+        return f"files that user {user} creates are owned by user {owner}{squashed}"
     return f"every file has the permissions {mode:04o}, so that others can read it" if mode & 0o077 else None

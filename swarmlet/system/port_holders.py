@@ -23,11 +23,11 @@ _AGENT = "Swarmlet's agent"
 _COORDINATOR = "Swarmlet's coordinator"
 #: Programs that open ports for the containers of an engine.
 _PROXIES = {
-    "docker-proxy": "a container of Docker",
-    "dockerd": "a container of Docker",
-    "rootlesskit": "a container of Docker",
-    "conmon": "a container of Podman",
-    "rootlessport": "a container of Podman",
+    "docker-proxy": "a Docker container",
+    "dockerd": "a Docker container",
+    "rootlesskit": "a Docker container",
+    "conmon": "a Podman container",
+    "rootlessport": "a Podman container",
 }
 
 
@@ -89,7 +89,7 @@ def holder_of(port: int, address: str = "::", *, udp: bool = False) -> str:
             name = program_name(_read(f"/proc/{pid}/comm").strip(), _read(f"/proc/{pid}/cmdline").split("\0"))
             setting = "SWARM_DISCOVERY_PORT" if udp else "SWARM_API_PORT"
             return _by(name, setting if name == _AGENT else "", pid)
-    return f" by a program of {_user(min(listener.uid for listener in listeners))}"
+    return f" by a process of {_user(min(listener.uid for listener in listeners))}"
 
 
 def program_name(command: str, words: Sequence[str]) -> str:
@@ -105,7 +105,7 @@ def program_name(command: str, words: Sequence[str]) -> str:
 
 
 def _by(name: str, setting: str, pid: str) -> str:
-    return f" by {name} (process {pid}{setting and f'; {setting} gives it another port'})"
+    return f" by {name} (process {pid}{setting and f'; to change its port, set {setting}'})"
 
 
 def _ip(address: str) -> IPv4Address | IPv6Address:

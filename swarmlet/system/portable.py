@@ -102,7 +102,7 @@ def check_name(path: str) -> None:
         from swarmlet.system import windows
 
         if not windows.is_plain_path(path):
-            raise OSError("Windows allows no such name")
+            raise OSError("this file name is not allowed on Windows")
 
 
 def mode_of(path: str | os.PathLike[str], status: os.stat_result) -> int:

@@ -26,7 +26,7 @@ SYSTEM = frozenset(
 #: All directories below these are refused, too.
 SYSTEM_TREES = ("/proc", "/sys", "/dev")
 #: The reason against giving such a directory away, in a sentence about "it".
-OF_SYSTEM = "it is a directory of the system; choose one for this program alone"
+OF_SYSTEM = "this is a system directory; choose a dedicated directory for this program"
 #: The users that systemd makes for units with ``DynamicUser``; they have no account.
 _DYNAMIC_USERS = range(61184, 65520)
 
@@ -87,7 +87,10 @@ def _by_socket(wanted: User, socket: Socket | None) -> Credentials:
     if not socket.mode & stat.S_IWGRP:
         return Credentials(wanted)  # no group would help; the first use of the socket reports the problem
     if socket.gid == 0:
-        note = f"{socket.path} belongs to group 0, so this agent keeps group 0 (root's), though not its user"
+        note = (
+            f"{socket.path} belongs to group 0 (root), so this agent stays in group 0,"
+            " but does not run as the root user"
+        )
         return Credentials(wanted, (0,), (note,))
     return Credentials(wanted, (socket.gid,))
 
@@ -133,11 +136,16 @@ def lacking(uid: int, gids: Sequence[int], socket: Socket, *, in_container: bool
         in_container: Whether the agent runs in a container.
     """
     if not socket.mode & stat.S_IWGRP or socket.gid in gids:
-        fix = f"give it a group that may write to it: chgrp docker {socket.path}; chmod g+w {socket.path}"
+        fix = (
+            f"give the socket a group with write access: chgrp docker {socket.path}; chmod g+w {socket.path}"
+        )
     elif in_container:
-        fix = f"run it with  --group-add {socket.gid},  or without --user"
+        fix = f"start the container with  --group-add {socket.gid},  or without --user"
     elif uid in _DYNAMIC_USERS:
-        fix = f"sudo systemctl edit swarmlet: SupplementaryGroups={socket.gid} under [Service]; restart it"
+        fix = (
+            f"run  sudo systemctl edit swarmlet,  add  SupplementaryGroups={socket.gid}  under [Service],"
+            " and restart the service"
+        )
     else:
         fix = f"sudo usermod -aG docker $(id -un {uid}), then log in again"
     return _forbidden(uid, socket.path, fix)
@@ -149,4 +157,4 @@ def lacking_in_unit(uid: int, path: str) -> str:
 
 
 def _forbidden(uid: int, path: str, fix: str) -> str:
-    return f"user {uid} may not use {path}: this agent cannot run containers.  fix: {fix}"
+    return f"user {uid} has no permission to use {path}: this agent cannot run containers.  fix: {fix}"

@@ -31,11 +31,14 @@ def parse_duration(text: str) -> int:
     """
     typed = text.strip().lower()
     if not _WHOLE.match(typed):
-        raise usage_error(f"{text[:40]!r} is not a length of time", f"write {_hint(typed)}")
+        raise usage_error(f"{text[:40]!r} is not a valid duration", f"write {_hint(typed)}")
     parts = [(int(number), unit) for number, unit in _PART.findall(typed)]
     order = [list(_UNITS).index(unit) for _, unit in parts]
     if order != sorted(set(order)):
-        raise usage_error(f"{text[:40]!r} repeats or mixes its units", "largest unit first: 1d12h")
+        raise usage_error(
+            f"{text[:40]!r} has repeated units, or units in the wrong order",
+            "write the largest unit first: 1d12h",
+        )
     seconds = sum(number * _UNITS[unit] for number, unit in parts)
     if seconds > _LONGEST_S:
         raise usage_error(f"{text[:40]!r} is longer than a hundred years", "write 7d, 24h or 90m")
@@ -71,5 +74,5 @@ def instant(unix_s: int) -> str:
     try:
         moment = dt.datetime.fromtimestamp(unix_s, dt.UTC)
     except (ValueError, OverflowError, OSError):
-        return f"second {unix_s} of 1970"
+        return f"Unix time {unix_s}"
     return moment.strftime("%Y-%m-%d %H:%M UTC")

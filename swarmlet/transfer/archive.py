@@ -127,14 +127,16 @@ def _verify(file: IO[bytes], path: str, listing: Iterable[Tree | Entry]) -> None
     except SwarmletError as failure:
         fault = failure.fields.get("detail", failure.what)
     if fault:
-        raise error(Code.TRANSFER_FAILED, detail=f"{path} was wrong when it was read back: {fault}")
+        raise error(
+            Code.TRANSFER_FAILED, detail=f"verification of {path} failed after it was written: {fault}"
+        )
 
 
 def _difference(backup: Archive, listing: Iterable[Tree | Entry]) -> str:
     for tree, entries in trees_of(listing):
         for sent, item in zip_longest(entries, backup.items(tree.name)):
             if sent is None or item is None:
-                return f"{tree.name} has other files than its source"
+                return f"the list of files in {tree.name} differs from the source"
             chunks = b"".join(map(digest_of, item.content())) if item.content else b""
             if _essence(sent) != _essence(replace(item.entry, chunks=chunks)):
                 return f"{os.fsdecode(sent.path)[-200:]!r} in {tree.name} differs from its source"
@@ -197,15 +199,21 @@ def open_archive(file: IO[bytes], path: str) -> Archive:
     """Check all of a backup but the content of its files; raise as :func:`check_archive`."""
     start = portable.read_at(file.fileno(), 8, 0)
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
-        detail = f"it was packed once more: unpack it with  {program} < {shlex.quote(path)} > backup.tar"
+        detail = f"the file is compressed: decompress it with  {program} < {shlex.quote(path)} > backup.tar"
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail)
     manifest, offset = read_manifest(file.fileno(), path)
     try:
         offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
     except DamagedError:
-        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is cut off or damaged") from None
+        raise error(
+            Code.VOLUME_BACKUP_DAMAGED, path=path, detail="the file is truncated or damaged"
+        ) from None
     if len(offsets) != len(manifest.trees):
-        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="a volume that it names is not in it")
+        raise error(
+            Code.VOLUME_BACKUP_DAMAGED,
+            path=path,
+            detail="a volume that is listed in the backup is missing from the file",
+        )
     return Archive(file, manifest, offsets, last)
 
 
@@ -215,7 +223,11 @@ def check_content(backup: Archive, path: str, on_progress: Callable[[int, int], 
     checksum = portable.read_at(file.fileno(), min(last.entry.size, BLOCK), last.content_offset)
     rest = portable.read_at(file.fileno(), len(END) + 1, last.content_offset + BLOCK)
     if not matches(checksum, _pieces(file, last.offset, on_progress)) or rest.strip(b"\0"):
-        raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it was altered, or its disk is damaged")
+        raise error(
+            Code.VOLUME_BACKUP_DAMAGED,
+            path=path,
+            detail="the checksum does not match: the file was altered, or its disk is damaged",
+        )
 
 
 def read_manifest(file: int, path: str) -> tuple[Manifest, int]:
@@ -229,7 +241,7 @@ def read_manifest(file: int, path: str) -> tuple[Manifest, int]:
                 raise error(Code.VOLUME_BACKUP_TOO_NEW, path=path, found=str(found), known=str(FORMAT))
             return msgspec.json.decode(data, type=Manifest), first.end
     raise error(
-        Code.VOLUME_BACKUP_DAMAGED, path=path, detail="it is not a backup of volumes, or it was compressed"
+        Code.VOLUME_BACKUP_DAMAGED, path=path, detail="the file is not a volume backup, or it was compressed"
     )
 
 

@@ -52,7 +52,7 @@ def read_description(summary: Summary) -> Description:
         try:
             return msgspec.json.decode(summary.texts.get(name) or default, type=kind)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as failure:
-            detail = f"its {name} cannot be read ({failure})"
+            detail = f"{name} in the backup cannot be read ({failure})"
             raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail) from None
 
     # The first format has no identities.

@@ -75,10 +75,14 @@ def _find(folder: str, name: str) -> str:
     if found := next((file for file, application in backups.items() if name in {file, application}), None):
         return found
     hint = (
-        f"name one of {few([*backups], 10)}" if backups else "name another folder: this one has none at all"
+        f"specify one of {few([*backups], 10)}"
+        if backups
+        else "specify another folder: this folder contains no backups"
     )
     if name.endswith(".tar") and not BACKUP_NAME.fullmatch(name):
-        hint = f"only files with names like APP-20260131T040000Z.tar count; rename it, or {hint}"
+        hint = (
+            f"only files with names like APP-20260131T040000Z.tar are recognized; rename the file, or {hint}"
+        )
     raise invalid_request(f"{folder} has no backup named {name[:100]}", hint)
 
 

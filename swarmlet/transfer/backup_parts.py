@@ -52,7 +52,9 @@ def summary_of(backup: Archive, path: str) -> Summary:
             uploads[digest] = entry.size
         elif content and name in {DEPLOYMENT, IMAGES, IDENTITIES}:
             if entry.size > MOST_TEXT:
-                raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=f"its {name} is too large")
+                raise error(
+                    Code.VOLUME_BACKUP_DAMAGED, path=path, detail=f"{name} in the backup is too large"
+                )
             texts[name] = b"".join(content())
     return Summary(path, backup.manifest, texts, uploads)
 

@@ -34,7 +34,7 @@ def read_message(read: Callable[[int], bytes | memoryview]) -> AnyMessage | None
     (length,) = LENGTH.unpack(head)
     if length > MOST_BYTES:
         raise error(
-            Code.TRANSFER_FAILED, detail="it has more than a terabyte, or more than four million files"
+            Code.TRANSFER_FAILED, detail="the data is larger than 1 TB, or has more than four million files"
         )
     data = read(length)
     try:
@@ -110,7 +110,8 @@ class Channel:
         message = self.receive()
         if not isinstance(message, kind):
             raise error(
-                Code.TRANSFER_FAILED, detail=f"{type(message).__name__} came in the place of {kind.__name__}"
+                Code.TRANSFER_FAILED,
+                detail=f"received the message {type(message).__name__} instead of {kind.__name__}",
             )
         return message
 

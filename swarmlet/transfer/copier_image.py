@@ -73,7 +73,7 @@ def copier_image() -> CopierImage:
             check=True,
         )
     except subprocess.SubprocessError as failure:
-        raise OSError(0, "its interpreter does not start a second time", python) from failure
+        raise OSError(0, "failed to start the Python interpreter for the copy", python) from failure
     paths = {python, *filter(os.path.isabs, os.fsdecode(listed.stdout).split("\n")), *_loader_of(python)}
     files = {os.path.normpath(file): file for file in map(_file_with, sorted(paths)) if file is not None}
     libraries = {path: file for path, file in files.items() if ".so" in file.name}

@@ -171,7 +171,8 @@ class Copier:
     def _ended(self) -> SwarmletError:
         last = self._last_words.decode(errors="replace").strip().rpartition("\n")[2]
         return error(
-            Code.TRANSFER_FAILED, detail=f"the container that copies them ended{last and ': '}{last[:200]}"
+            Code.TRANSFER_FAILED,
+            detail=f"the helper container for the copy exited{last and ': '}{last[:200]}",
         )
 
 
@@ -205,7 +206,7 @@ def copier(engine: str, name: str, mounts: Sequence[Mount], *, writes: bool) -> 
         except OSError as failure:
             why = failure.strerror or str(failure)
             raise error(
-                Code.TRANSFER_FAILED, detail=f"the container that copies them does not start: {why}"
+                Code.TRANSFER_FAILED, detail=f"the helper container for the copy failed to start: {why}"
             ) from failure
         running = Copier(connection, output)
         running.answer()
@@ -262,7 +263,7 @@ def _import_image(engine: str, name: str) -> str:
         last = {}
     image = last.get("status") or last.get("Id")
     if last.get("error") or not image:
-        raise OSError(0, str(last.get("error") or "the engine does not take its image"))
+        raise OSError(0, str(last.get("error") or "the container engine rejected the helper image"))
     return str(image)
 
 

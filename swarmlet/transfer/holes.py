@@ -30,12 +30,12 @@ def holes_between(ranges: Iterable[Range], size: int) -> bytes:
     holes, end = bytearray(), 0
     for offset, length in ranges:
         if offset < end or length < 0 or offset + length > size:
-            raise ValueError("its holes do not fit its size")
+            raise ValueError("the holes of a sparse file do not match its size")
         if length:
             holes += _PAIR.pack(end, offset - end) if offset > end else b""
             end = offset + length
         if len(holes) >= MOST_HOLES * _PAIR.size:
-            raise ValueError("it has more than a million holes")
+            raise ValueError("a sparse file has more than a million holes")
     return bytes(holes + _PAIR.pack(end, size - end) if size > end else holes)
 
 

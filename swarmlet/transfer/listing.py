@@ -42,7 +42,7 @@ class ListingCheck:
             path, is_inside = part.path, self._add_entry(part)
         if is_inside and (isinstance(part, Tree) or _is_possible(part)):
             return ""
-        fault = "is no file that a disk can have" if is_inside else "is outside its volume"
+        fault = "is not a valid file entry" if is_inside else "is outside its volume"
         return f"{path.decode(errors='replace')[:200]!r} {fault}"
 
     def _add_entry(self, entry: Entry) -> bool:

@@ -84,10 +84,15 @@ def _check_room(staged: Staging, size: int, most: int | None) -> None:
     if missing > room:
         if room == free:
             there = amount(staged.free + staged.size)
-            detail = f"it needs {amount(size)} and {amount(spare)} to spare, and there is room for {there}"
+            detail = (
+                f"the copy needs {amount(size)} plus a reserve of {amount(spare)},"
+                f" but only {there} is available"
+            )
         else:
             there = amount(max(0, room + staged.size))
-            detail = f"it needs {amount(size)}, and there is room for {there} within SWARM_MAX_STORAGE_GB"
+            detail = (
+                f"the copy needs {amount(size)}, but only {there} is available within SWARM_MAX_STORAGE_GB"
+            )
         if staged.size < SPARE:  # so little is not worth going on with
             staged.discard()
         raise error(Code.NO_ROOM_FOR_COPY, path=os.path.dirname(staged.path), detail=detail)  # noqa: PTH120 - a text

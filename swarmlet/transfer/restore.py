@@ -94,8 +94,8 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     if (others := sizes.keys() - choice.trees.keys()) and not await _runs(target, request):
         names = few(sorted({*map(short_name, others)}), 5)
         target.warn(
-            f"the app starts without the backup of {names}: those volumes start empty, unless a node still"
-            " has their data"
+            f"the backup of {names} is not restored:"
+            " those volumes start empty, unless a node still has their data"
         )
     on_nodes = _announce(target, plan, choice, sizes)
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
@@ -137,7 +137,10 @@ async def _planned(
     except SwarmletError as refusal:
         if refusal.code != Code.PORT_PUBLISHED or not choice.is_copy:
             raise
-        target.warn(f"{refusal.what}, so the copy opens no port;  stratoswarm port-forward  reaches it")
+        target.warn(
+            f"{refusal.what}, so the restored copy publishes no ports;"
+            " to reach it, use  stratoswarm port-forward"
+        )
     return await plan(replace(choice.request, deployment=unpublished(choice.request.deployment)))
 
 
@@ -149,10 +152,10 @@ def _announce(
     for tree, name in choice.trees.items():
         if node := plan.nodes.get(name):
             on_nodes[node][tree] = name
-            target.say(f"{short_name(name)} ({amount(sizes[tree])}) goes to {node}")
+            target.say(f"{short_name(name)} ({amount(sizes[tree])}) will be restored to {node}")
         else:
             missing = name.split("/")[2].removeprefix("on-")
-            target.warn(f"{short_name(name)} is left out: this cluster has no node {missing}")
+            target.warn(f"{short_name(name)} is skipped: this cluster has no node {missing}")
     for note in plan.notes:
         target.say(note)
     for warning in plan.warnings:
@@ -173,7 +176,7 @@ async def _images_to_name(
     for name, digest in named.items():
         if present.get(oci.short_name(name), digest) != digest:
             target.warn(
-                f"{name} will mean the image of the backup again, for the whole cluster;"
-                f"  stratoswarm image push {name}  brings a newer one back"
+                f"{name} will point to the image from the backup, for the whole cluster;"
+                f" to get a newer image back, run:  stratoswarm image push {name}"
             )
     return named

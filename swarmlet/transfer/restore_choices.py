@@ -16,7 +16,9 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.archive import Manifest
 from swarmlet.transfer.backup_description import Description
 
-_OVER_DATA: Final = "--replace  overwrites it with the backup;  --as NAME  restores a copy under another name"
+_OVER_DATA: Final = (
+    "--replace  overwrites the existing data with the backup;  --as NAME  restores a copy under another name"
+)
 
 
 class Choice(NamedTuple):
@@ -43,7 +45,7 @@ def check_options(options: RestoreOptions) -> None:
     """
     if options.name is not None and not is_node_name(options.name):
         hint = f"--as {to_node_name(options.name) or 'shop-copy'}"
-        raise usage_error("--as takes a name of lowercase letters, digits and hyphens", hint)
+        raise usage_error("the name for --as may contain only lowercase letters, digits and hyphens", hint)
 
 
 def choose(manifest: Manifest, described: Description, options: RestoreOptions) -> Choice:
@@ -80,7 +82,7 @@ def _chosen(trees: Sequence[str], only: Sequence[str], application: str) -> set[
         if len(matches) != 1:
             detail = f"the backup has {'several volumes' if matches else 'no volume'} named {name}"
             known = matches or sorted({short_name(tree) for tree in trees})
-            raise usage_error(detail, f"name one of {few(known, 20)}")
+            raise usage_error(detail, f"specify one of {few(known, 20)}")
         chosen.update(found)
     return chosen
 
@@ -130,5 +132,5 @@ def refuse_other_application(request: RestoreRequest, running: Iterable[Workload
     present = {spec.own_name for spec in running if (spec.app == app if app else spec.name in own)}
     if present - own or (present and not (request.replace or request.only)):
         name = app or min(own)
-        detail = f"{name} runs already, with {few(sorted(present), 5)}"
-        raise usage_error(detail, f"give the copy a name of its own:  --as {name[:50]}-copy")
+        detail = f"{name} is already running, with {few(sorted(present), 5)}"
+        raise usage_error(detail, f"give the copy a different name:  --as {name[:50]}-copy")

@@ -65,7 +65,7 @@ def staging(path: str) -> Iterator[Staging]:
 def unwritable(path: str, failure: OSError) -> SwarmletError:
     """Return the error for a failure to write below ``path``."""
     if failure.errno in {errno.ENOSPC, errno.EDQUOT}:
-        return error(Code.NO_ROOM_FOR_COPY, path=path, detail="it became full")
+        return error(Code.NO_ROOM_FOR_COPY, path=path, detail="the disk became full")
     return error(
         Code.TRANSFER_FAILED, detail=f"{path} cannot be written: {(failure.strerror or str(failure)).lower()}"
     )
@@ -328,7 +328,8 @@ class Contents:
         if digest_of(data) != digest:
             self._staged.delete(BASIS_INDEX)
             raise error(
-                Code.TRANSFER_FAILED, detail="the last backup changed while the new one was made from it"
+                Code.TRANSFER_FAILED,
+                detail="the previous backup changed while the new backup was being built from it",
             )
         return data
 
@@ -343,7 +344,7 @@ class Contents:
             self._staged.delete(f"{segment}{_CHUNKS}")
             raise error(
                 Code.TRANSFER_FAILED,
-                detail=f"what was received is damaged on the disk, in {self._staged.path}",
+                detail=f"the received data was damaged on disk, in {self._staged.path}",
             )
         self._uses[segment] -= 1
         self._free(segment)

@@ -124,7 +124,7 @@ def _parent(root: str, path: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield the open folder that holds a path, and the last name of the path."""
     *above, name = (path or b".").split(b"/")
     if {b"", b".."} & {*above, name} or b"\0" in path:
-        raise OSError(errno.EINVAL, "it is outside its folder", os.fsdecode(path))
+        raise OSError(errno.EINVAL, "the path is outside the folder", os.fsdecode(path))
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(opened(root, None, os.O_DIRECTORY))
         for part in above:

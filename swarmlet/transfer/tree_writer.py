@@ -104,7 +104,7 @@ class _Writer:
                 os.link(self._path_of(entry.link), target, follow_symlinks=False)
             case _ if not _make_special(entry, target):
                 self._left_out.add(entry.path)
-                self._lose("the device", entry)
+                self._lose("the device file", entry)
                 return False
         return True
 
@@ -144,13 +144,13 @@ class _Writer:
 
     def _compare(self, entry: Entry, status: os.stat_result, refused: list[bytes]) -> None:
         if any(name in _ACCESS_LISTS for name in refused):
-            self._lose("the access list", entry)
+            self._lose("the ACL", entry)
         if any(name not in _ACCESS_LISTS for name in refused):
             self._lose("the extended attributes", entry)
         if entry.kind is not EntryKind.SYMLINK and stat.S_IMODE(status.st_mode) != entry.mode:
-            self._lose("the mode", entry)
+            self._lose("the permissions", entry)
         if status.st_mtime_ns // 1_000_000_000 != entry.mtime:  # some file systems keep no fractions
-            self._lose("the time", entry)
+            self._lose("the modification time", entry)
 
 
 def _private(path: str | bytes, flags: int) -> int:

@@ -57,9 +57,13 @@ def describe(path: Path) -> ProgramFile:
             Code.PROGRAM_DAMAGED, path=str(path), detail=f"{beside.name} is damaged: {fault}"
         ) from None
     if not is_signed(release):
-        raise error(Code.PROGRAM_DAMAGED, path=str(path), detail=f"the signature in {beside.name} is wrong")
+        raise error(Code.PROGRAM_DAMAGED, path=str(path), detail=f"the signature in {beside.name} is invalid")
     if size != release.size:
-        raise error(Code.PROGRAM_DAMAGED, path=str(path), detail=f"it has {size} of {release.size} bytes")
+        raise error(
+            Code.PROGRAM_DAMAGED,
+            path=str(path),
+            detail=f"the file has {size} bytes instead of {release.size}",
+        )
     return ProgramFile(path, release)
 
 
@@ -77,7 +81,9 @@ def check_content(program: ProgramFile) -> None:
             Code.PROGRAM_DAMAGED, path=str(program.path), detail=fault.strerror or str(fault)
         ) from None
     if digest != program.release.sha256:
-        raise error(Code.PROGRAM_DAMAGED, path=str(program.path), detail="it was altered after it was signed")
+        raise error(
+            Code.PROGRAM_DAMAGED, path=str(program.path), detail="the file was altered after it was signed"
+        )
 
 
 def needs_python(program: ProgramFile) -> bool:
@@ -99,7 +105,7 @@ def agents_in(directory: Path | None) -> dict[str, ProgramFile]:
         try:
             agent = describe(path) if path.exists() else None
         except SwarmletError as failure:
-            _log.warning("an agent is not handed out: %s", failure.what)
+            _log.warning("an agent binary is not offered to nodes: %s", failure.what)
             continue
         if agent is not None and (agent.release.program, agent.release.processor) == ("swarmlet", processor):
             agents[processor] = agent

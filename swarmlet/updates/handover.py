@@ -77,7 +77,7 @@ def start_kept(store: ProgramStore, keys: Collection[str], current: State) -> No
             os.execve(path, [path, *_arguments()], installation.environment_of_update(store.program))  # noqa: S606 - no shell
         except (SwarmletError, OSError) as failure:
             why = failure.what if isinstance(failure, SwarmletError) else failure
-            _log.error("version %s is not started, an earlier one runs: %s", version, why)
+            _log.error("failed to start version %s, so an earlier version runs: %s", version, why)
 
 
 def restart(program: str, parent: Parent) -> NoReturn:
@@ -98,30 +98,37 @@ def _try(store: ProgramStore, keys: Collection[str], current: State, trial: Tria
     from swarmlet.updates.trial import Failure  # noqa: PLC0415 - once for each update
 
     if trial.begun:
-        failure = Failure("its probation was interrupted, for example by a power cut")
+        failure = Failure("the new version's test run was interrupted, for example by a power cut")
     else:
         try:
             failure = Failure(*_run(store, keys, current, trial, data))
         except SwarmletError as damage:
             failure = Failure(damage.what)
         except OSError as fault:
-            failure = Failure(f"it could not be tried: {(fault.strerror or str(fault)).lower()}")
+            failure = Failure(
+                f"the new version could not be started: {(fault.strerror or str(fault)).lower()}"
+            )
     is_interrupted = trial.begun or failure.exit_code is not None
     if lasting := data.go_back(trial.version):
         _log.error(
-            "version %s failed its probation: %s; it stays, as %s", trial.version, failure.reason, lasting
+            "version %s failed its test run: %s; it is not rolled back, because %s",
+            trial.version,
+            failure.reason,
+            lasting,
         )
         reason = f"{failure.reason}, and {lasting}"
         current = state.failed(state.passed(current, trial), trial, reason, interrupted=is_interrupted)
     else:
-        _log.error("version %s is not kept: %s; the earlier one runs", trial.version, failure.reason)
+        _log.error(
+            "version %s failed: %s; rolled back to the previous version", trial.version, failure.reason
+        )
         current = state.failed(current, trial, failure.reason, interrupted=is_interrupted)
         if not is_interrupted:  # else the next attempt needs the file, which may have come over a slow line
             store.remove(trial.version)
     try:
         store.save(current)
     except OSError as fault:
-        _log.warning("that could not be recorded: %s", fault)
+        _log.warning("failed to save the result of the update: %s", fault)
     if failure.exit_code is not None:
         sys.exit(failure.exit_code)
     return current
@@ -141,13 +148,16 @@ def _run(
     path = store.verified(trial.version, keys).path
     data.keep(trial.version)
     store.save(replace(current, trial=replace(trial, begun=True)))
-    _log.info("a new version is on probation", extra={"version": trial.version, "limit_s": trial.limit_s})
+    _log.info(
+        "starting a new version on probation: it is rolled back unless it connects",
+        extra={"version": trial.version, "limit_s": trial.limit_s},
+    )
     child = Child(path, store.program, _arguments())
     try:
         if failure := child.judge(trial.limit_s):
             return failure
         store.save(state.passed(current, trial))
-        _log.info("the new version is kept", extra={"version": trial.version})
+        _log.info("the new version works and is kept", extra={"version": trial.version})
         store.sweep()
         child.give_way(store.program, _arguments())
     finally:

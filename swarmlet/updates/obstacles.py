@@ -22,14 +22,15 @@ class Wording(NamedTuple):
 
 AGENT: Final = Wording(
     "SWARM",
-    "pip installed its agent; update it there by  pip install swarmlet==VERSION",
-    "its agent runs on the device's own Python; to update it, paste a new join command there",
+    "the agent was installed with pip; to update it, run this on the node:  pip install swarmlet==VERSION",
+    "the agent runs on the node's own Python; to update it, run a new join command on the node",
 )
 COORDINATOR: Final = Wording(
     "STRATOSWARM",
-    "pip installed it; stop it, run  pip install 'swarmlet[coordinator]==VERSION'  there, and start it again",
-    "it was installed from source; stop it, run  make install  in the new version's source folder,"
-    " and start it again",
+    "the coordinator was installed with pip;"
+    " stop it, run  pip install 'swarmlet[coordinator]==VERSION'  on its machine, and start it again",
+    "the coordinator was installed from source;"
+    " stop it, run  make install  in the new version's source folder, and start it again",
 )
 
 
@@ -38,12 +39,12 @@ def obstacle(wording: Wording, data_dir: str | Path, keys: Collection[str], *, i
     if installation.launcher() is None:
         return wording.by_pip if published.is_published() else wording.from_source
     if not is_allowed:
-        return f"its owner has set {wording.prefix}_UPDATES=false"
+        return f"updates are turned off with {wording.prefix}_UPDATES=false"
     if not keys:
-        return f"it knows no key that signs updates; set {wording.prefix}_UPDATE_KEYS there"
+        return f"no trusted signing key is configured; set {wording.prefix}_UPDATE_KEYS on that machine"
     with contextlib.suppress(OSError):
         flags = os.statvfs(data_dir).f_flag
         for flag, word in ((os.ST_RDONLY, "read-only"), (os.ST_NOEXEC, "noexec")):
             if flags & flag:
-                return f"its data directory {data_dir} is mounted {word}; mount it otherwise"
+                return f"the data directory {data_dir} is mounted {word}; remount it without that option"
     return ""

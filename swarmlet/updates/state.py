@@ -59,13 +59,22 @@ def refusal(release: Release, own: tuple[str, str, str], keys: Collection[str]) 
     program, version, processor = own
     if release.key not in keys:
         setting = "SWARM_UPDATE_KEYS" if program == "swarmlet" else "STRATOSWARM_UPDATE_KEYS"
-        detail = "it was signed by a key that is not trusted there"
-        hint = f"sign it with the key of the earlier versions, or set {setting}={release.key} there"
+        detail = "the release is signed with a key that this machine does not trust"
+        hint = (
+            "sign the release with the same key as earlier versions,"
+            f" or set {setting}={release.key} on that machine"
+        )
     elif (release.program, release.processor) != (program, processor):
-        detail = f"the file is {release.program} for {release.processor}, and this is {processor}"
-        hint = f"offer {program}-{processor}"
+        detail = (
+            f"the file is {release.program} for {release.processor},"
+            f" but the machine's architecture is {processor}"
+        )
+        hint = f"use the file {program}-{processor}"
     elif not is_higher(release.version, version):
-        detail, hint = f"it runs {version}, and takes only higher versions", "offer a higher version"
+        detail, hint = (
+            f"version {version} is running, and only newer versions are accepted",
+            "use a newer version",
+        )
     else:
         return None
     return error(Code.UPDATE_REFUSED, program=program, version=release.version, detail=detail, hint=hint)

@@ -61,7 +61,9 @@ class ProgramStore:
         except FileNotFoundError:
             return State()
         except (OSError, ValueError) as fault:
-            _log.warning("the list of updates cannot be read; the installed version runs: %s", fault)
+            _log.warning(
+                "cannot read the list of updates, so the originally installed version runs: %s", fault
+            )
             return State()
 
     def save(self, new: State) -> None:
@@ -108,7 +110,7 @@ class ProgramStore:
             raise error(
                 Code.PROGRAM_DAMAGED,
                 path=str(program.path),
-                detail="no trusted key signed it as this version",
+                detail="the file is not signed for this version with a trusted key",
             )
         files.check_content(program)
         return program
@@ -173,12 +175,12 @@ class ProgramStore:
                     check=False,
                 )
             except subprocess.TimeoutExpired:
-                raise _UnfitError(f"it did not start within {_UNPACK_S:g} s") from None
+                raise _UnfitError(f"the new version did not start within {_UNPACK_S:g} s") from None
             if ended.returncode:
                 last_line = ended.stderr.strip().rpartition("\n")[2].partition(".  next: ")[0][:300]
                 raise _UnfitError(last_line or ending_of(ended.returncode))
             if ended.stdout.split() != [self.program, version]:
-                raise _UnfitError(f"it calls itself {ended.stdout.strip()[:40]!r}")
+                raise _UnfitError(f"the program reports its version as {ended.stdout.strip()[:40]!r}")
 
     def sweep(self) -> None:
         """Remove the versions that the state does not name."""
@@ -212,4 +214,8 @@ class _UnfitError(Exception):
 
 def ending_of(code: int) -> str:
     """Return how a program ended, from a code that is negative for a signal."""
-    return f"it ended by signal {-code}" if code < 0 else f"it ended with exit code {code}"
+    return (
+        f"the new version was killed by signal {-code}"
+        if code < 0
+        else f"the new version exited with code {code}"
+    )

@@ -76,14 +76,16 @@ class Child:
                 until, has_connected = time.monotonic() + SETTLE_S, True
             if self._is_asked_to_end:
                 code = self.end()
-                return Failure("it was stopped during its probation", code if code >= 0 else 128 - code)
+                return Failure(
+                    "the new version was stopped during its test run", code if code >= 0 else 128 - code
+                )
             if self._code is not None:
-                when = "right after it had connected" if has_connected else "before it had connected"
+                when = "right after it connected" if has_connected else "before it connected"
                 return Failure(f"{ending_of(self._code)} {when}")
         if has_connected:
             return None
         self.end()
-        return Failure(f"it did not connect within {limit_s:g} s")
+        return Failure(f"the new version did not connect within {limit_s:g} s")
 
     def end(self) -> int:
         """End the child, by force if it takes too long; return its exit code."""

@@ -54,15 +54,15 @@ class _Metered:
     def read(self, size: int = -1) -> bytes:
         # tarfile reads each header at once, and no sane header is longer.
         if not 0 <= size <= READ_BYTES:
-            raise _RefusedError("a header in it is too long")
+            raise _RefusedError("a header in the archive is too long")
         data = self._source.read(size)
         if self._source.tell() > self._limit:
-            raise _RefusedError("it is larger than it says")
+            raise _RefusedError("the archive is larger than its declared size")
         return data
 
     def seek(self, offset: int) -> int:
         if offset > self._limit:
-            raise _RefusedError("it is larger than it says")
+            raise _RefusedError("the archive is larger than its declared size")
         return self._source.seek(offset)
 
     def tell(self) -> int:
@@ -110,9 +110,9 @@ def _faults_as_refusals(file: File) -> Iterator[None]:
     except _RefusedError as failure:
         raise refused(file, str(failure)) from None
     except (tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError) as failure:
-        raise refused(file, f"it is not a tar archive, or damaged ({failure})") from None
+        raise refused(file, f"the file is not a tar archive, or is damaged ({failure})") from None
     except (ValueError, OverflowError, RecursionError):
-        raise refused(file, "it is not a tar archive, or damaged") from None
+        raise refused(file, "the file is not a tar archive, or is damaged") from None
 
 
 def refused(file: File, detail: str) -> SwarmletError:
@@ -131,9 +131,9 @@ def _members(source: _Metered, file: File) -> Iterator[Member]:
             count += 1
             total_bytes += info.size if info.isreg() else 0
             if count > file.most_files:
-                raise _RefusedError(f"it has more than {file.most_files} files")
+                raise _RefusedError(f"the archive has more than {file.most_files} files")
             if total_bytes > file.most_bytes:
-                raise _RefusedError(f"it holds more than {file.most_bytes} bytes")
+                raise _RefusedError(f"the archive contains more than {file.most_bytes} bytes")
             yield _member(tar, path, info, file)
 
 
@@ -141,11 +141,11 @@ def _member(tar: tarfile.TarFile, path: str, info: tarfile.TarInfo, file: File) 
     if info.isdir():
         return Member(path, info)
     if path == ".":
-        raise _RefusedError("it has a file without a name")
+        raise _RefusedError("the archive has a file without a name")
     if info.issym():
         target = posixpath.normpath(posixpath.join(posixpath.dirname(path), info.linkname))
         if info.linkname.startswith("/") or target == ".." or target.startswith("../"):
-            raise _RefusedError(f"the link {path[:80]} leads outside its folder")
+            raise _RefusedError(f"the link {path[:80]} points outside the folder")
         return Member(path, info)
     if info.islnk():
         info.linkname = _below(info.linkname)
@@ -153,11 +153,11 @@ def _member(tar: tarfile.TarFile, path: str, info: tarfile.TarInfo, file: File) 
     if info.isreg() and not info.issparse():
         content = tar.extractfile(info)
         return Member(path, info, None if content is None else Content(content, file))
-    raise _RefusedError(f"{info.name[:80]} is neither file, folder nor link")
+    raise _RefusedError(f"{info.name[:80]} is not a file, folder or link")
 
 
 def _below(name: str) -> str:
     """Return the path of a member from the archive's folder."""
     if name.startswith("/") or ".." in name.split("/"):
-        raise _RefusedError(f"{name[:80]} would lie outside its folder")
+        raise _RefusedError(f"{name[:80]} would be extracted outside the folder")
     return posixpath.normpath(name)

@@ -330,7 +330,7 @@ def bad_environment(env: dict[str, str]) -> str | None:
     """Return why ``env`` is no valid environment, or ``None``."""
     for name, value in env.items():
         if not name or "=" in name or "\0" in name:
-            return f"{name!r} cannot name an environment variable"
+            return f"{name!r} is not a valid environment variable name"
         if "\0" in value:
-            return f"the value of the environment variable {name} holds a NUL character"
+            return f"the value of the environment variable {name} contains a NUL character"
     return None

@@ -41,19 +41,19 @@ Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
 
 def _no_engine() -> Engine:
-    raise error(Code.ENGINE_MISSING, detail="this node runs no containers")
+    raise error(Code.ENGINE_MISSING, detail="this node does not run containers")
 
 
 def _no_fetcher() -> Fetcher:
-    raise error(Code.ENGINE_MISSING, detail="this node runs no containers")
+    raise error(Code.ENGINE_MISSING, detail="this node does not run containers")
 
 
 def _no_transfers(_replicas: Replicas) -> Transfers:
-    raise error(Code.TRANSFER_FAILED, detail="this node keeps no volumes")
+    raise error(Code.TRANSFER_FAILED, detail="this node does not store volumes")
 
 
 def _no_results() -> Results:
-    raise error(Code.INTERNAL, detail="this node keeps no outputs")
+    raise error(Code.INTERNAL, detail="this node does not store outputs")
 
 
 async def _no_member(*_request: object) -> None:

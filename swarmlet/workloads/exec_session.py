@@ -73,7 +73,7 @@ async def _serve(
         try:
             outcome = await exec_session.stream_output(send_output)
             if outcome.detail or (outcome.signal is not None and await is_over()):
-                detail = outcome.detail or "the replica that it ran in ended"
+                detail = outcome.detail or "the replica exited"
                 raise error(Code.EXEC_CUT_OFF, workload=name, detail=detail)
             code = shell_code(outcome)
             last = exec_frames.packed_exit(code)

@@ -22,7 +22,7 @@ _SIGNALS = {
     14: "SIGALRM",
     15: "SIGTERM",
     24: "SIGXCPU",
-    25: "SIGXFSZ, a file as large as all the disk that this node allows",
+    25: "SIGXFSZ, a file reached this node's disk space limit",
     31: "SIGSYS",
 }
 

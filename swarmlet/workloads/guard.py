@@ -51,7 +51,10 @@ class Guard:
                 _native.Guard, self._record, group_of(self._node), self._node.node_uid
             )
         except _native.NativeError as failure:
-            _log.warning("workloads would outlive this agent: %s", failure.args[-1])
+            _log.warning(
+                "failed to start the guard process, so workloads would keep running if this agent dies: %s",
+                failure.args[-1],
+            )
             return 0.0
         if self._closed:
             guard.close()
@@ -69,7 +72,12 @@ class Guard:
             SwarmletError: ``SWL-508``; there is no guard, so the workload must not run.
         """
         if self._native is None:
-            raise from_native("spawn-failed", "nothing would end it with the lease", node=self._node.name)
+            raise from_native(
+                "spawn-failed",
+                "the guard process, which stops the workload if the node loses contact with the"
+                " cluster, is not running",
+                node=self._node.name,
+            )
         self._engines.add(engine)
         self._native.cover(engine)
 
@@ -86,7 +94,7 @@ class Guard:
             loop.remove_reader(self._native.exit_fd)
             self._native.close()
             self._native = None
-        _log.warning("the guard of this agent's workloads was ended by somebody; it is started again")
+        _log.warning("the guard process of this agent's workloads was killed; restarting it")
         loop.call_later(AGAIN_S, self._again)
 
     def _again(self) -> None:

@@ -33,23 +33,23 @@ _HERE = {
 }  # fmt: skip
 #: First bytes of files that Linux cannot run, and what they are.
 _NO_PROGRAMS = {
-    (b"MZ",): "was made for Windows",
-    (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"): "was made for macOS",
-    (b"PK\x03\x04", b"\x1f\x8b"): "is an archive; unpack it, or name the program that runs it",
+    (b"MZ",): "is a Windows program",
+    (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"): "is a macOS program",
+    (b"PK\x03\x04", b"\x1f\x8b"): "is an archive; unpack it, or specify the program that runs it",
 }
 #: What loaders and ``env`` write when a node or an image lacks something, and what that means.
 _LIBRARY = r"([\w.+-]{1,80}\.so[\d.]{0,20})"
-_INSTALL = "{1} lacks the system library {0}; install the package that has it there"
+_INSTALL = "{1} lacks the system library {0}; install the package that provides it"
 _LACKS = (
     (rf"{_LIBRARY}: cannot open shared object file: No such", _INSTALL),
     (rf"Error loading shared library {_LIBRARY}: No such", _INSTALL),
     (r"Error: (\w{1,40}) library not found", _INSTALL),
     (r"Error: [\w ]{1,20} find (lib(?!rar)\w{1,40}|\w{1,40}(?= (?:shared )?library))", _INSTALL),
     (r"(SemLock)\([^:]*\nPermissionError", "workloads have no /dev/shm on {1}, which multiprocessing needs"),
-    (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "{1}'s system lacks {0}"),
+    (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "the system libraries of {1} lack {0}"),
     (r"(?:undefined symbol: |Error relocating \S+: )(\w{1,80})", "no library of {1} has the symbol {0}"),
-    (rf"{_LIBRARY}: failed to map segment", "{0} lies on a disk mounted noexec, or memory is short"),
-    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "{1} has no {0}"),
+    (rf"{_LIBRARY}: failed to map segment", "{0} is on a disk mounted noexec, or there is not enough memory"),
+    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "{0} is missing in {1}"),
 )  # fmt: skip
 
 
@@ -75,7 +75,7 @@ def why_closed(
             continue
         around = path if path in _TEMPORARY else os.path.dirname(path)
         if around in _TEMPORARY and _is_made_in(path, _TEMPORARY):
-            return f"workloads have no {around} of their own on this node, only $TMPDIR"
+            return f"workloads have no private {around} on this node; use $TMPDIR"
         if why := _closed(path, readable, directory) or (_shut(path, stat.S_IROTH) if own_user else ""):
             return why
     return _beside(command[0], readable, directory) if command[0].startswith("/") else ""
@@ -91,12 +91,12 @@ def _closed(path: str, readable: Collection[str], directory: str) -> str:
     if is_open:
         return ""
     if _is_there(real):
-        bring = ";  run --python  brings a script along" if path.endswith(".py") else ""
-        return f"workloads may read {_show(path)} only with SWARM_READABLE_DIRS{bring}"
+        bring = ";  run --python  uploads a script" if path.endswith(".py") else ""
+        return f"workloads can read {_show(path)} only if it is in SWARM_READABLE_DIRS{bring}"
     # A word that looks like a path may be a pattern, for example; a new file needs an existing directory.
     if place == "/" or not _is_there(place):
         return ""
-    return f"there is no {_show(path)}, and workloads make files only in their own directory"
+    return f"{_show(path)} does not exist, and workloads can create files only in their own directory"
 
 
 def placed(command: Sequence[str], directory: str) -> list[str]:
@@ -148,7 +148,7 @@ def why_variable_closed(
     """Return which variable names a closed path, as :func:`why_closed`. Its value may be a secret."""
     for name, value in env.items():
         if why_closed(("", value), readable, directory, own_user=own_user, places=places):
-            return f"workloads may not read what ${_show(name)} names; SWARM_READABLE_DIRS shares it"
+            return f"workloads cannot read the path in ${_show(name)}; add it to SWARM_READABLE_DIRS"
     return ""
 
 
@@ -162,7 +162,7 @@ def _held(place: str) -> str:
 
     A workload that may list a directory may also read all files in it.
     """
-    return f"{_show(place)} holds this agent's data: share directories in it by SWARM_READABLE_DIRS"
+    return f"{_show(place)} contains the agent's data: add its subdirectories to SWARM_READABLE_DIRS"
 
 
 def _beside(program: str, readable: Collection[str], directory: str) -> str:
@@ -172,7 +172,7 @@ def _beside(program: str, readable: Collection[str], directory: str) -> str:
         return ""
     if programs.is_within(directory, (place,)):
         return _held(place)
-    return f"workloads may read the rest of {_show(place)} only with SWARM_READABLE_DIRS"
+    return f"workloads can read other files in {_show(place)} only if it is in SWARM_READABLE_DIRS"
 
 
 def why_not_started(
@@ -192,14 +192,14 @@ def why_not_started(
         try:
             mode = os.stat(file).st_mode
         except FileNotFoundError:
-            return shown and f"{shown} names the interpreter {_show(file)}, which does not exist"
+            return shown and f"{shown} needs the interpreter {_show(file)}, which does not exist"
         except OSError as failure:
             return f"{_show(file)}: {failure.strerror}"
         shown = _show(file)
         is_own = bool(directory) and programs.is_within(file, (directory,))
         if why := _unfit(file, mode) or (_shut(file, stat.S_IXOTH) if own_user and not is_own else ""):
             return why
-    return f"{shown} was made for another system, whose loader is not here" if shown and missing else ""
+    return f"{shown} was built for another system: its dynamic loader is missing" if shown and missing else ""
 
 
 def why_unfit(file: str, head: bytes, *, missing: bool) -> str:
@@ -216,8 +216,8 @@ def why_unfit(file: str, head: bytes, *, missing: bool) -> str:
         return why
     if line.startswith(b"#!"):
         interpreter = os.fsdecode(line[2:]).split() or ["?"]
-        return f"{_show(file)} names the interpreter {_show(interpreter[0])}, which does not exist there"
-    return f"{_show(file)} was made for another system, whose loader is not there" if line else ""
+        return f"{_show(file)} needs the interpreter {_show(interpreter[0])}, which does not exist"
+    return f"{_show(file)} was built for another system: its dynamic loader is missing" if line else ""
 
 
 def _unfit(file: str, mode: int) -> str:
@@ -233,14 +233,14 @@ def _unreadable(file: str, line: bytes) -> str:
     if line.startswith(b"#!"):
         return _of_windows(file) if line.endswith(b"\r") else ""
     if line.startswith((_MARK, *_WIDE)):
-        return f"{_show(file)} begins with a mark of its encoding; save it as UTF-8 without one"
+        return f"{_show(file)} starts with a byte order mark (BOM); save it as UTF-8 without a BOM"
     if line.startswith(b"\x7fELF"):
         return _foreign(file, line)
     for beginnings, what in _NO_PROGRAMS.items():
         if line.startswith(beginnings):
             return f"{_show(file)} {what}"
     if b"\0" not in line:  # a compiled program has NUL bytes near its start
-        return f"{_show(file)} does not begin with a line that names its interpreter, such as #!/bin/sh"
+        return f"{_show(file)} does not start with a shebang line, such as #!/bin/sh"
     return ""
 
 
@@ -258,7 +258,7 @@ def _foreign(file: str, head: bytes) -> str:
 def _shut(path: str, needed: int) -> str:
     """Return which directory on the way to ``path``, or the file itself, is closed to other users."""
     place = closed(path, needed)
-    return place and f"workloads are users of their own, and {_show(place)} is not open to every user"
+    return place and f"workloads run as separate users, and not all users can access {_show(place)}"
 
 
 def _is_there(path: str) -> bool:

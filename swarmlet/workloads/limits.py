@@ -52,10 +52,10 @@ def refusal(requested: Resources, limits: Limits) -> SwarmletError | None:
         and limits.memory_mb is not None
         and requested.memory_mb > limits.memory_mb
     ):
-        wanted = f"the workload asks for {requested.memory_mb} MB"
+        wanted = f"the workload requests {requested.memory_mb} MB"
         return error(Code.OVER_LIMIT, wanted=wanted, limit=f"{limits.memory_mb:g} MB", key=MEMORY_KEY)
     if requested.cpu is not None and limits.cpu_cores is not None and requested.cpu > limits.cpu_cores:
-        wanted = f"the workload asks for {_cores(requested.cpu)}"
+        wanted = f"the workload requests {_cores(requested.cpu)}"
         return error(Code.OVER_LIMIT, wanted=wanted, limit=_cores(limits.cpu_cores), key=CPU_KEY)
     return None
 
@@ -65,7 +65,9 @@ def files_refusal(files: Iterable[File], limits: Limits) -> SwarmletError | None
     if limits.storage_gb is None or (size := size_of(files)) <= limits.storage_gb * 1e9:
         return None
     limit = f"{limits.storage_gb * 1000:g} MB"
-    return error(Code.OVER_LIMIT, wanted=f"its files take {size / 1e6:.1f} MB", limit=limit, key=STORAGE_KEY)
+    return error(
+        Code.OVER_LIMIT, wanted=f"the workload's files need {size / 1e6:.1f} MB", limit=limit, key=STORAGE_KEY
+    )
 
 
 def effective(requested: Resources, limits: Limits) -> Resources:
@@ -104,7 +106,7 @@ def _free_if_short(
 
 
 def _wanted(requested: str | None, flag: str) -> str:
-    return f"all asked, as {flag} is not given" if requested is None else f"{requested} asked"
+    return f"needs all of it, because {flag} is not set" if requested is None else f"{requested} requested"
 
 
 def _cores(count: float | None) -> str:
@@ -127,7 +129,8 @@ def out_of_memory(
     one ends that grew most since ``before``, of those that use more than they count as.
     """
     ending = {
-        name: f"it used {use.used:.0f} MB of memory and asked for {use.requested} MB; ask for more (--memory)"
+        name: f"the workload used {use.used:.0f} MB of memory but requested only {use.requested} MB;"
+        " request more (--memory)"
         for name, use in uses.items()
         if use.requested is not None and use.used > use.requested
     }
@@ -142,8 +145,9 @@ def out_of_memory(
     while (total := sum(use.used for use in rest.values())) > lent:
         name = max(rest, key=blame)
         ending[name] = (
-            f"it used {rest.pop(name).used:.0f} MB of memory and all workloads {total:.0f} MB, but this node"
-            f" allows {lent:g} MB ({MEMORY_KEY}); with --memory it runs where there is room"
+            f"the workload used {rest.pop(name).used:.0f} MB of memory"
+            f" and all workloads together {total:.0f} MB, but this node allows {lent:g} MB ({MEMORY_KEY});"
+            " set --memory to place it on a node with enough room"
         )
     return ending
 
@@ -162,7 +166,7 @@ def storage_refusal(used_bytes: int, limits: Limits) -> SwarmletError | None:
         return None
     return error(
         Code.OVER_LIMIT,
-        wanted=f"the files of all workloads take {used_bytes / 1e9:.3g} GB",
+        wanted=f"the files of all workloads use {used_bytes / 1e9:.3g} GB",
         limit=f"{limits.storage_gb:g} GB",
         key=STORAGE_KEY,
     )

@@ -21,7 +21,7 @@ from swarmlet.workloads.persistence.shared_output import Surviving
 
 #: Bytes kept of the agent's own log.
 _AGENT_BYTES = 128 * 1024
-_GONE = f"what it may have written before is gone: {KILLED}"
+_GONE = f"earlier log lines are lost: {KILLED}"
 
 #: Returns for each assignment on this node whether it has ended.
 Ended = Callable[[], Mapping[str, bool]]
@@ -79,7 +79,9 @@ class ReplicaLogs:
                 buffer.restore((*(kept or ()), *survived))
                 buffer.note(_restart_remark(replica, was_killed=bool(survived)))
             elif _has_run(replica):
-                self.open(name).note(_GONE if _is_scheduled(replica) else f"{_GONE}, and starts it again")
+                self.open(name).note(
+                    _GONE if _is_scheduled(replica) else f"{_GONE}, and is restarting the workload"
+                )
         for name, survived in survivors.items():  # these replicas ended right before the agent was killed
             if await self._kept.read(name) is None:
                 self._kept.put(name, self._restored(survived))
@@ -191,10 +193,10 @@ def _is_scheduled(replica: Replica) -> bool:
 def _restart_remark(replica: Replica, *, was_killed: bool) -> str:
     """Return the remark between the output before and after a restart of the agent."""
     if not was_killed:
-        return f"the agent was started again{'' if _is_scheduled(replica) else ', and it with the agent'}"
+        return f"the agent was restarted{'' if _is_scheduled(replica) else ', and the workload with it'}"
     if _is_scheduled(replica) and replica.phase in IDLE:
         return KILLED
-    return f"{KILLED}, and it with the agent; its last log lines may be missing"
+    return f"{KILLED}, and the workload with it; the last log lines may be missing"
 
 
 def _has_run(replica: Replica) -> bool:

@@ -414,7 +414,9 @@ class Runner:
         if restarts_after(spec, success=False, failed=replica.failed):
             self._feed(replica.key, ev.GivenUp(attempt, why, INTERRUPTED))
             return
-        activity.remark = f"{why}, and this run keeps the old file; {_way_to_device(spec)}"
+        activity.remark = (
+            f"{why}, but the running workload still has the old device file; {_way_to_device(spec)}"
+        )
         self._feed(replica.key, ev.Remarked(attempt, activity.remark))
 
     async def _watch_secrets(self, replica: Replica, attempt: int) -> None:
@@ -534,9 +536,9 @@ def _note_of(run: Run, *, is_checked: bool) -> tuple[str, Cause]:
 def _way_to_device(spec: WorkloadSpec) -> str:
     """Return how a workload that does not restart by itself gets the new file of a device."""
     if spec.schedule is not None:
-        return "the next run gets the new one"
+        return "the next run gets the new device file"
     if ends_by_itself(spec):
-        return f"next: stratoswarm stop {spec.name}  and run it again, best with  --restart on-failure"
+        return f"next: stratoswarm stop {spec.name}  and run it again, preferably with  --restart on-failure"
     return f"next: stratoswarm restart {spec.name}"
 
 
@@ -544,7 +546,7 @@ def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:
     """Yield the lines that announce a start in the output; ``last`` is the end of what ran before."""
     steps, due = steps_of(replica.assignment.spec), replica.rota.due
     if replica.step == 1 or not steps:
-        remark = f"the run of {run_name(due)} begins" if due else "started again"
+        remark = f"starting the run scheduled for {run_name(due)}" if due else "restarted"
         if last is not None:
             yield f"{describe(last)}; {remark}"
         elif due:
@@ -569,5 +571,5 @@ def _stop_health_check(activity: _Activity) -> None:
 def _known(failure: Exception) -> SwarmletError:
     if isinstance(failure, SwarmletError):
         return failure
-    logger.error("a workload could not be handled", exc_info=failure)
+    logger.error("unexpected error while managing a workload", exc_info=failure)
     return error(Code.INTERNAL, detail=f"{type(failure).__name__}: {failure}")

@@ -164,7 +164,7 @@ class Supervisor:
         """
         state, self._damage = await asyncio.to_thread(self._journal.load)
         if self._damage is not None:
-            logger.warning("the journal could not be read: %s", self._damage)
+            logger.warning("failed to read the saved list of workloads (the journal): %s", self._damage)
         self._fences = dict(state.fences)
         self._applied = state.generation
         self._saved(state)
@@ -308,7 +308,7 @@ class Supervisor:
                 await self._news.until(lambda: not self._runner.removing)
         except (SwarmletError, TimeoutError) as failure:
             left = [key for key, replica in self._replicas.items() if not replica.ended]
-            logger.warning("not everything could be ended: %s %s", left, failure)
+            logger.warning("failed to stop some workloads: %s %s", left, failure)
         for key in list(self._replicas):
             self._drop(key)
         self._fences, self._applied = {}, 0
@@ -316,7 +316,7 @@ class Supervisor:
         try:
             await self._committer.flush()
         except SwarmletError as failure:
-            logger.warning("the journal could not be emptied: %s", failure)
+            logger.warning("failed to clear the saved list of workloads (the journal): %s", failure)
         for kind in self._kinds_seen():
             await self._drivers[kind].sweep(list)
         if await asyncio.to_thread(Path(self._settings.data_dir, "sockets").exists):  # it had socket helpers
@@ -351,7 +351,7 @@ class Supervisor:
                     await self._committer.settle()
                     await self.logs.save(self._replicas.values())
             except (SwarmletError, TimeoutError) as failure:
-                logger.warning("the journal could not be written at the end: %s", failure)
+                logger.warning("failed to save the list of workloads (the journal) at shutdown: %s", failure)
             self._main.cancel()
             await asyncio.wait([self._main])
         await self._drivers.close()
@@ -500,11 +500,13 @@ class Supervisor:
             case rc.Take(assignment=assignment) if is_safe_name(assignment.assignment_id):
                 self._take(assignment)
             case rc.Take(assignment=assignment):
-                logger.error("an assignment was not taken: %r cannot be its name", assignment.assignment_id)
+                logger.error(
+                    "ignored a replica from the coordinator: %r is not a valid id", assignment.assignment_id
+                )
             case rc.Send(key=key, event=event):
                 self._feed(key, event)
             case rc.Ignore(key=key, reason=reason):
-                logger.warning("the assignment %s was not taken: %s", key, reason)
+                logger.warning("ignored the replica %s from the coordinator: %s", key, reason)
 
     def _take(self, assignment: Assignment) -> None:
         replica = new_replica(assignment, self._now(), journal_is_new=self.generation == 0)

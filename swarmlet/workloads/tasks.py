@@ -18,7 +18,7 @@ async def guarded(coroutine: Coroutine[Any, Any, None]) -> None:
     try:
         await coroutine
     except Exception:
-        logger.exception("a task of the workloads failed")
+        logger.exception("a background job of the workload supervisor failed")
 
 
 def begun(group: asyncio.TaskGroup, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

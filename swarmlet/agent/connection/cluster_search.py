@@ -49,24 +49,27 @@ def _find_again(config: Config, how: Search, steps: Steps) -> str | None:
 def _find_cluster(config: Config, token: Token, how: Search, steps: Steps) -> str:
     """Return the address at which the token's cluster proved its key."""
     seconds = f"{how.timeout_s:g}"
-    steps.note(f"looking for the cluster of the token, for up to {seconds} s")
+    steps.note(f"looking for the token's cluster for up to {seconds} s")
     view = search_apart(config, token, how)
     if not view.proven:
         raise error(Code.CLUSTER_NOT_FOUND, seconds=seconds, detail=view.why)
-    rest = f"; {view.others} other address(es) did not prove to be that cluster and got nothing"
+    rest = (
+        f"; {view.others} other address(es) could not be verified as that cluster,"
+        " and were not sent the token"
+    )
     steps.note(
-        f"found {view.cluster} at {view.proven} by {', '.join(view.ways)}{rest if view.others else ''}"
+        f"found {view.cluster} at {view.proven} via {', '.join(view.ways)}{rest if view.others else ''}"
     )
     return view.proven
 
 
 def _find_any(config: Config, how: Search, steps: Steps) -> Ask:
     """Return the only cluster that can be asked without a token."""
-    steps.note("no join token given; looking for a cluster that admits devices by approval")
+    steps.note("no join token given; looking for a cluster where an administrator can approve this device")
     result = search_apart(config, None, how._replace(timeout_s=min(how.timeout_s, _ANY_S)))
     if not result.candidates and config.cluster:
         # The address was configured: a token would not make a cluster answer there.
-        raise error(Code.UNREACHABLE, address=config.cluster, detail=result.unreached or "nothing answered")
+        raise error(Code.UNREACHABLE, address=config.cluster, detail=result.unreached or "no response")
     if not result.candidates:
         raise error(Code.JOIN_NEEDS_TOKEN, found=result.hint)
     if len(result.candidates) > 1:
@@ -81,4 +84,4 @@ def _choice(candidates: Sequence[Candidate]) -> str:
         f"{candidate.name or 'a cluster'} at {candidate.address} (key SHA256:{candidate.key[:16]}...)"
         for candidate in candidates
     ]
-    return f"{len(shown)} clusters answer on this network: {few(shown, 3)}"
+    return f"found {len(shown)} clusters on this network: {few(shown, 3)}"

@@ -82,7 +82,7 @@ async def test_connection(config: Config, expected: Known) -> tuple[ReachView, .
         config.discovery_port, expected.endpoints
     )
     if not names:
-        raise usage_error("no address to test is known", "swarmlet test-connection --cluster HOST:PORT")
+        raise usage_error("no cluster address is configured", "swarmlet test-connection --cluster HOST:PORT")
     link = Link(lambda _event: None)
     dialer = Dialer(config, link, Resolver())
     views = []
@@ -123,7 +123,7 @@ async def _try(dialer: Dialer, name: str, address: str, expected: Known) -> Reac
         return ReachView(name, address, reached=False, problem=fault.args[1], code=Code.UNREACHABLE)
     except TimeoutError:
         return ReachView(
-            name, address, reached=False, problem="it did not answer in time", code=Code.UNREACHABLE
+            name, address, reached=False, problem="the connection timed out", code=Code.UNREACHABLE
         )
 
 
@@ -131,7 +131,7 @@ async def _with_challenge(connection: Connection, view: ReachView) -> ReachView:
     challenge = await connection.receive(_TIMEOUT_S)
     connection.close()
     if not isinstance(challenge, Challenge):
-        return msgspec.structs.replace(view, problem="it said something unexpected")
+        return msgspec.structs.replace(view, problem="the server sent an unexpected message")
     skew_s = (_CLOCK.wall_ms() - challenge.time_ms) / 1000
     return msgspec.structs.replace(
         view,

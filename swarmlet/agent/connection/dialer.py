@@ -108,7 +108,9 @@ class Dialer(NamedTuple):
         if self.config.bind_interface is not None and "%" not in address:
             source = source_of(addresses(self.config.bind_interface), address)
             if source is None:
-                detail = f"{self.config.bind_interface} has no address that leads there"
+                detail = (
+                    f"the interface {self.config.bind_interface} has no IP address that can reach this host"
+                )
                 raise NativeError("address-unavailable", detail)
         connection = self.link.dial(
             address,

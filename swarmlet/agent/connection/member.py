@@ -158,7 +158,7 @@ class Member:
             end = await self._round()
             if end.outcome is ev.Outcome.SILENT:
                 self._shunned_until = self._clock.boot() + SHUNNED_S
-                _log.info("the coordinator does not answer; the others are asked")
+                _log.info("the coordinator is not responding; trying the other coordinators")
             if end.outcome in REPLACED:
                 self._backoff = Backoff(self._dice)  # failures before that session must not delay the next
                 continue
@@ -193,14 +193,14 @@ class Member:
         if copied is not None and copied.displaces(self._node.credentials.memory.node_uid):
             self._node.displaced_to = copied.machine
             return ev.End(ev.Outcome.DISPLACED, "displaced", "")
-        end = ev.End(ev.Outcome.LOST, "unreachable", "no address of a coordinator is known")
+        end = ev.End(ev.Outcome.LOST, "unreachable", "no coordinator address is configured")
         for name in self._order():
             self._connection_status.connecting(name, self._clock.boot())
             try:
                 async with asyncio.timeout(RESOLVE_S):
                     addresses = await self._node.resolve(name)
             except TimeoutError:
-                end = ev.End(ev.Outcome.LOST, "name-unresolved", "the name server did not answer in time")
+                end = ev.End(ev.Outcome.LOST, "name-unresolved", "the DNS lookup timed out")
                 continue
             except SwarmletError as failure:
                 is_unresolved = failure.code == Code.NAME_UNRESOLVED
@@ -260,7 +260,7 @@ class Member:
             await asyncio.wait({search, interrupted})
         self._lookout.looked(self._clock.boot(), self._node.now_ms() / 1000)
         if address is not None:
-            _log.info("the cluster answers at another address", extra={"coordinator": address})
+            _log.info("found the cluster at another address", extra={"coordinator": address})
             self._last_good, self._backoff.failures = address, 0
 
     def _close_previous(self) -> None:
@@ -309,7 +309,7 @@ def trouble_of(end: ev.End, address: str) -> SwarmletError:
     if end.reason == OUTRANKED:
         return error(Code.COORDINATOR_OUTRANKED, address=address)
     if end.reason in CATALOGUE:  # a problem of this device; an interface may still appear, as with a modem
-        return error(end.reason, **{**end.told, "detail": f"{end.detail}; the agent waits for it"})
+        return error(end.reason, **{**end.told, "detail": f"{end.detail}; the agent keeps retrying"})
     if end.reason == "refused":
         return _refusal(end, address)
     ending = ending_of(end.reason, end.detail or end.reason, address, in_use=True)
@@ -328,4 +328,6 @@ def _refusal(end: ev.End, address: str) -> SwarmletError:
     code = fields.get("means", end.detail)
     if code in _EXPLAINED and fields.get("detail"):
         return error(code, detail=fields["detail"], name=fields.get("name", "NAME"))
-    return error(Code.UNREACHABLE, address=address, detail=f"it refused this node for now ({end.detail})")
+    return error(
+        Code.UNREACHABLE, address=address, detail=f"the coordinator refused this node for now ({end.detail})"
+    )

@@ -97,7 +97,7 @@ class NeighbourLink:
         """
         number = next(number for number in self._numbers if number and number not in self._own)
         if not self.send_frame(_native.KIND_CONTROL, 0, encode(StreamOpen(number, target))):
-            raise self._broken("the connection to it is busy")
+            raise self._broken("the connection to the node is busy")
         stream = self._own[number] = NodeStream(number, self, self._broken, first_window(len(self._own)))
         try:
             await stream.opened()

@@ -88,7 +88,7 @@ class Neighbours:
     def problems(self) -> list[str]:
         """Return sentences about what does not work."""
         troubles = (why for uid, why in self._troubles.items() if not self.reaches(uid))
-        return [f"connections take the way through the coordinator: {why}" for why in troubles]
+        return [f"connections are relayed through the coordinator: {why}" for why in troubles]
 
     def reaches(self, node_uid: str) -> bool:
         """Return whether there is a connection with a node."""
@@ -97,7 +97,7 @@ class Neighbours:
     def open_stream(self, node_uid: str, target: PortTarget) -> AbstractAsyncContextManager[NodeStream]:
         """Open a stream to a replica of a node, or raise its refusal."""
         if (link := self._link_to(node_uid)) is None:
-            raise error(Code.NODE_UNREACHABLE, node=node_uid, detail="the connection to it ended")
+            raise error(Code.NODE_UNREACHABLE, node=node_uid, detail="the connection to the node was closed")
         return link.open_stream(target)
 
     def _link_to(self, node_uid: str) -> NeighbourLink | None:
@@ -191,4 +191,4 @@ class Neighbours:
                 unfinished.pop_all()
             self._troubles.pop(node_uid, None)
         except (ConnectionClosedError, NativeError, TimeoutError):
-            self._troubles[node_uid] = "the SWARM_DIRECT_PORT of another node cannot be reached from here"
+            self._troubles[node_uid] = "this node cannot reach the SWARM_DIRECT_PORT of another node"

@@ -318,7 +318,7 @@ class Node:
                 await asyncio.to_thread(self._vault.save, renewal)
         except SwarmletError as failure:
             extra = {"code": failure.code, "next": failure.next}
-            _log.error("the renewed certificate was not taken: %s", failure.what, extra=extra)
+            _log.error("failed to install the renewed certificate: %s", failure.what, extra=extra)
             self._renew_after = self._device.clock.boot() + RENEW_AGAIN_S
             return False
         self.credentials, self._next_key = renewal, None

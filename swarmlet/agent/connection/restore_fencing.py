@@ -42,7 +42,10 @@ async def tell(node: Node, address: str) -> bool:
             if known is None or not isinstance(challenge, Challenge):
                 return False
             if outranks(known, challenge.restore):
-                _log.debug("an outranked coordinator is told so", extra={"coordinator": address})
+                _log.debug(
+                    "notifying an old coordinator that a restore has replaced it",
+                    extra={"coordinator": address},
+                )
                 await connection.send(Outranked(known))
                 await connection.closed(_PATIENCE_S)  # it drops the messages of a peer that has hung up
             return challenge.restore == known

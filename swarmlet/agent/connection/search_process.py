@@ -92,7 +92,8 @@ def search_apart(config: Config, token: Token | None, how: Search) -> Told:
         return msgspec.msgpack.decode(output, type=Told)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         raise error(
-            Code.INTERNAL, detail=output.decode(errors="replace")[:300] or "the search ended"
+            Code.INTERNAL,
+            detail=output.decode(errors="replace")[:300] or "the search process exited unexpectedly",
         ) from None
 
 
@@ -154,18 +155,17 @@ def _hint(view: DiscoveryView) -> str:
         f"{_plain(sighting.cluster) or 'a cluster'} at {sighting.address}" for sighting in view.found
     )
     if not names:
-        return "no cluster answered on this network"
-    verb = "answers" if len(names) == 1 else "answer"
-    return f"{few(list(names), 3)} {verb} on this network"
+        return "no cluster was found on this network"
+    return f"found {few(list(names), 3)} on this network"
 
 
 def _why(view: DiscoveryView) -> str:
     if view.found:
-        return f"{len(view.found)} other cluster(s) answered, none with the token's key"
+        return f"found {len(view.found)} other cluster(s), but none has the token's key"
     if view.unreached:
         first = view.unreached[0]
-        return f"{len(view.unreached)} address(es) were tried, {first.address}: {_plain(first.problem)}"
-    return "; ".join(f"{way.way}: {_plain(way.why)}" for way in view.ways if way.why) or "nothing answered"
+        return f"tried {len(view.unreached)} address(es); {first.address}: {_plain(first.problem)}"
+    return "; ".join(f"{way.way}: {_plain(way.why)}" for way in view.ways if way.why) or "no response"
 
 
 def _plain(text: str) -> str:

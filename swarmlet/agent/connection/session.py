@@ -257,13 +257,16 @@ class Session:
         if isinstance(message, Refused):
             return self._take_refused(message)
         if not isinstance(message, Challenge):
-            return self._broken(f"it sent {type(message).__name__} before its challenge")
+            return self._broken(
+                f"the server sent an unexpected {type(message).__name__} message at the"
+                " start of the handshake"
+            )
         protocol = common_version(message)
         if protocol is None or message.cluster_id != self._cluster_id:
             problem = (
-                f"it speaks protocol version {message.protocol}"
+                f"the server uses protocol version {message.protocol}"
                 if protocol is None
-                else "it is another cluster"
+                else "the server belongs to a different cluster"
             )
             return self._broken(problem)
         if outranks(self._restore, message.restore):
@@ -293,7 +296,9 @@ class Session:
         }:  # it has just handed over
             return self._end(ev.Outcome.LOST, "shutdown", "", hangup=True)
         if not isinstance(message, Welcome):
-            return self._broken(f"it sent {type(message).__name__} before its welcome")
+            return self._broken(
+                f"the server sent an unexpected {type(message).__name__} message during the handshake"
+            )
         self.state = State.READY
         actions: list[ev.Action] = [
             ev.SetTimer(None),
@@ -389,7 +394,7 @@ class Session:
         if problem.about == Observed.__name__ and problem.code != _NOT_UNDERSTOOD:
             # The coordinator stored none of these observations; all unacknowledged ones are sent again.
             self._sent.clear()
-        return [ev.Note(f"the coordinator could not take {problem.about}: {problem.code}")]
+        return [ev.Note(f"the coordinator rejected the message {problem.about}: {problem.code}")]
 
     # ---- renewal
 
@@ -405,9 +410,9 @@ class Session:
 
     def _take_renewed(self, renewed: Renewed) -> list[ev.Action]:
         if not self._renewing:
-            return [ev.Note("a certificate came that nobody asked for; it was dropped")]
+            return [ev.Note("ignored a certificate that this node did not request")]
         if not renewed.chain or renewed.settings.cluster_id != self._cluster_id:
-            return self._broken("its certificate is not for this cluster")
+            return self._broken("the renewed certificate is not for this cluster")
         return [ev.SetTimer(None), ev.Learn(renewed.time_ms), ev.Store(renewed)]
 
     def _on_stored(self, event: ev.Stored) -> list[ev.Action]:
@@ -428,12 +433,19 @@ class Session:
 
     def _on_unanswered(self, _event: ev.Unanswered) -> list[ev.Action]:
         if self.state is State.READY:
-            return self._end(ev.Outcome.SILENT, "timed-out", "a heartbeat went unanswered", hangup=False)
+            return self._end(
+                ev.Outcome.SILENT, "timed-out", "the coordinator did not respond to a heartbeat", hangup=False
+            )
         return []
 
     def _on_lease_lapsed(self, _event: ev.LeaseLapsed) -> list[ev.Action]:
         if self.state in {State.READY, State.LEAVING}:
-            return self._end(ev.Outcome.LOST, "lease-lapsed", "heartbeats went unanswered", hangup=True)
+            return self._end(
+                ev.Outcome.LOST,
+                "lease-lapsed",
+                "the coordinator stopped responding to heartbeats",
+                hangup=True,
+            )
         return []
 
     def _on_leave_asked(self, _event: ev.LeaveAsked) -> list[ev.Action]:
@@ -462,15 +474,17 @@ class Session:
     def _on_timed_out(self, _event: ev.TimedOut) -> list[ev.Action]:
         if self.state is State.READY:
             self._renewing = False
-            return [ev.Note("the coordinator did not answer the renewal; it is asked again later")]
-        return self._end(ev.Outcome.LOST, "timed-out", "no answer in time", hangup=True)
+            return [ev.Note("the certificate renewal timed out; retrying later")]
+        return self._end(ev.Outcome.LOST, "timed-out", "the connection timed out", hangup=True)
 
     def _on_closed(self, event: ev.Closed) -> list[ev.Action]:
         return self._end(self._verdict(event.reason, event.detail), event.reason, event.detail, hangup=False)
 
     def _goodbye(self, reason: str) -> list[ev.Action]:
         named = "revoked" if reason == "left" else reason
-        return self._end(self._verdict(named, ""), reason, "the coordinator said goodbye", hangup=True)
+        return self._end(
+            self._verdict(named, ""), reason, "the coordinator closed the connection", hangup=True
+        )
 
     def _verdict(self, reason: str, detail: str) -> ev.Outcome:
         outcome = _VERDICTS.get(reason, ev.Outcome.LOST)
@@ -486,7 +500,7 @@ class Session:
         if refused.code == Code.NODE_REVOKED:
             return self._end(ev.Outcome.REVOKED, "revoked", "", hangup=True)
         if self.state is State.READY:
-            subject = "the renewal" if self._renewing else "this node's certificate"
+            subject = "the certificate renewal" if self._renewing else "this node's certificate"
             self._renewing = False
             # By this time the certificate may have expired: then it is renewed at the next check.
             learn = [] if refused.time_ms is None else [ev.Learn(refused.time_ms)]

@@ -151,7 +151,7 @@ class Conversation:
         except ConnectionClosedError as end:
             await self._inbox.put(ev.Closed(end.closed.reason, end.closed.detail))
         except TimeoutError:
-            await self._inbox.put(ev.Closed("timed-out", "it did not open within a day"))
+            await self._inbox.put(ev.Closed("timed-out", "the connection did not open within a day"))
 
     def _understand(self, payload: bytes) -> ev.Event:
         """Decode a message; one unreadable assignment must not discard the others."""
@@ -218,7 +218,7 @@ class Conversation:
             case ev.CloseStream(stream) if self._streams is not None:
                 self._streams.close(stream)
             case ev.Note(text):
-                _log.warning("the coordinator is at odds with this node", extra={"detail": text})
+                _log.warning("problem in the exchange with the coordinator", extra={"detail": text})
             case ev.Hangup(reason):
                 self._connection.close(reason)
 
@@ -250,7 +250,9 @@ class Conversation:
         except SwarmletError as failure:
             # The desired state is applied, and the journal is written again later; a snapshot would meet the
             # same disk.
-            _log.warning("desired state could not be journalled yet", extra={"code": failure.code})
+            _log.warning(
+                "failed to save the list of workloads to disk; retrying later", extra={"code": failure.code}
+            )
             is_applied = True
         self._follow_ups.append(ev.Applied(is_applied, self._workloads.generation))
 

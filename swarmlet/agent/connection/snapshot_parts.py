@@ -25,9 +25,9 @@ class Pieces:
             self._held.clear()
         self._held.append(part)
         if part.part not in {0, len(self._held)}:
-            raise ValueError("a part of its snapshot is missing")
+            raise ValueError("a part of the coordinator's list of workloads is missing")
         if sum(len(piece.assignments) for piece in self._held) > MOST_ASSIGNMENTS:
-            raise ValueError(f"its snapshot has more than {MOST_ASSIGNMENTS} assignments")
+            raise ValueError(f"the coordinator sent more than {MOST_ASSIGNMENTS} replicas for this node")
         if part.more:
             return None
         assignments = tuple(assignment for piece in self._held for assignment in piece.assignments)
@@ -77,7 +77,7 @@ def salvage(payload: bytes, now_ms: int) -> tuple[Desired, tuple[Observation, ..
         except msgspec.ValidationError as fault:
             label = msgspec.msgpack.decode(raw, type=_AssignmentHead)
             state = AssignmentState.STOPPED if label.stop else AssignmentState.FAILED
-            reason = f"this node's agent is too old for it ({str(fault)[:200]}): update the agent"
+            reason = f"this node's agent is too old for this workload ({str(fault)[:200]}): update the agent"
             # The journal has no number for this assignment, so time is used: later observations have a higher
             # number.
             unread.append(Observation(label.assignment_id, label.epoch, now_ms, state, now_ms, reason))

@@ -115,9 +115,9 @@ class Updater:
     def _check(self, release: Release) -> None:
         from swarmlet.updates import files, state  # noqa: PLC0415 - most agents are never asked
 
-        detail = self._obstacle() or ("" if files.is_signed(release) else "its signature is wrong")
+        detail = self._obstacle() or ("" if files.is_signed(release) else "the signature is invalid")
         if detail:
-            hint = "stratoswarm nodes update --dry-run  says which nodes take it"
+            hint = "to see which nodes accept the update, run: stratoswarm nodes update --dry-run"
             raise error(
                 Code.UPDATE_REFUSED, program=PROGRAM, version=release.version, detail=detail, hint=hint
             )
@@ -157,5 +157,5 @@ class Updater:
         if os.geteuid() == 0:  # then workloads have users of their own, and run the new interpreter
             await asyncio.to_thread(let_through, self._config.data_dir)
         await self._on_disk(store_in(self._config.data_dir).ask_for, trial)
-        _log.info("the agent restarts for an update", extra={"version": trial.version})
+        _log.info("restarting the agent for an update", extra={"version": trial.version})
         self.restart.set()

@@ -98,8 +98,8 @@ def _why_unusable(view: EngineView, paths: tuple[str, ...]) -> str:
         return lacking(os.geteuid(), (os.getegid(), *os.getgroups()), found, in_container=contained())
     if view.lack is Lack.ABSENT:
         return (
-            f"containers cannot be run here: the engine that this agent has used is gone.  fix: start it, or"
-            f" restart the agent to use {found.path}"
+            "containers cannot be run here: the container engine that this agent was using is gone.  fix:"
+            f" start that engine, or restart the agent to use {found.path}"
         )
     fix = f".  fix: {UPDATE_ENGINE}" if view.lack is Lack.OLD else ""
     return f"containers cannot be run here: {view.reason}{fix}"
@@ -181,7 +181,9 @@ class EngineWatch:
             _log.warning("containers cannot be run here: %s", view.reason)
         if self.report != report:
             if view.version:
-                _log.info("a container engine answers", extra={"engine": view.version, "socket": view.path})
+                _log.info(
+                    "connected to a container engine", extra={"engine": view.version, "socket": view.path}
+                )
             if note := untested(view.version):
                 _log.info("%s", note)
             self.on_changed()

@@ -41,7 +41,7 @@ def fleeting(mountinfo: str | None, path: str, *, in_container: bool) -> Fleetin
     if mount is None:
         return None
     volume = VOLUME if path == "/data" else f"-v /opt/swarmlet:{path}"
-    fix = f"run it with  {volume}" if in_container else _ON_DISK
+    fix = f"start the container with  {volume}" if in_container else _ON_DISK
     if mount.point == "/" and in_container:
         why = f"{path} is not a volume: this device's identity will be lost with this container"
     elif mount.kind in IN_MEMORY:
@@ -50,11 +50,12 @@ def fleeting(mountinfo: str | None, path: str, *, in_container: bool) -> Fleetin
         why = f"{path} is in memory ({mount.kind}): this device's identity will be lost when {owner} {event}"
     elif mount.point == "/" and mount.kind in LAYERED:
         why = (
-            f"{path} is on a layer ({mount.kind}): what may be thrown away with it is this device's identity"
+            f"{path} is on a layered file system ({mount.kind}):"
+            " this device's identity is lost if that layer is discarded"
         )
-        fix = f"in a container run it with  {volume};  else {_ON_DISK}"
+        fix = f"in a container, add  {volume};  otherwise {_ON_DISK}"
     elif in_container and _ANONYMOUS.search(mount.root):
-        why = f"{path} is a volume without a name: a new container will not find this device's identity"
+        why = f"{path} is an anonymous volume: a new container will not find this device's identity"
     else:
         return None
     return Fleeting(why, fix, mount.point == "/")

@@ -39,7 +39,7 @@ def own(path: str, user: User) -> None:
     except OSError as fault:
         detail = refusal(path, fault)
         if fault.errno in {errno.ELOOP, errno.ENOTDIR} and os.path.islink(path):  # noqa: PTH114
-            detail = "it is a link; name the directory it leads to"
+            detail = "the path is a symbolic link; specify the directory that it points to"
         raise error(Code.DATA_DIR_UNWRITABLE, path=path, detail=detail) from None
     try:
         if _is_of_system(directory):
@@ -50,7 +50,7 @@ def own(path: str, user: User) -> None:
             refused = unfit(path)
             if refused is not None:
                 raise refused from None
-            detail = f"{path} cannot be given to it: {(fault.strerror or str(fault)).lower()}"
+            detail = f"failed to change the owner of {path}: {(fault.strerror or str(fault)).lower()}"
             raise error(Code.USER_UNCHANGEABLE, user=str(user), detail=detail) from None
     finally:
         os.close(directory)

@@ -54,9 +54,9 @@ def take_ownership(config: Config, wanted: Credentials) -> tuple[str, ...]:
     """
     own(config.data_dir, wanted.user)
     privileges = become(wanted, config.data_dir, for_good=True)
-    _log.info("became another user", extra={"user": str(wanted.user), "groups": list(wanted.groups)})
+    _log.info("switched to another user", extra={"user": str(wanted.user), "groups": list(wanted.groups)})
     if privileges:
-        _log.debug("the agent keeps these privileges of root", extra={"kept": privileges})
+        _log.debug("the agent keeps these root capabilities", extra={"kept": privileges})
     return wanted.notes
 
 
@@ -85,18 +85,21 @@ def _folders(config: Config) -> Iterator[str]:
     for folder in sharing.in_effect(config).folders:
         found = find_folder(folder, config.data_dir)
         if found.trouble:
-            yield f"the folder {folder.name} is shared, but {found.trouble}.  fix: {found.fix}"
+            yield f"the host folder {folder.name} is shared, but {found.trouble}.  fix: {found.fix}"
 
 
 def _not_lent(places: Iterable[str], data_dir: str) -> Iterator[str]:
     """Yield the problem of each lent directory that workloads cannot read."""
     for place in places:
         if not os.path.exists(place):  # noqa: PTH110 - a path is text all through the settings
-            yield f"SWARM_READABLE_DIRS names {place}, which does not exist; commas stand between directories"
+            yield (
+                f"SWARM_READABLE_DIRS contains {place}, which does not exist;"
+                " separate directories with commas"
+            )
         elif not os.access(place, os.R_OK):
-            yield f"SWARM_READABLE_DIRS names {place}, which this agent may not read itself"
+            yield f"SWARM_READABLE_DIRS contains {place}, which the agent itself cannot read"
         elif f"{data_dir}/".startswith(f"{place}/"):
             yield (
-                f"SWARM_READABLE_DIRS names {place}, which holds this agent's data, so that workloads cannot"
-                " list it: name the directories in it that they need"
+                f"SWARM_READABLE_DIRS contains {place}, which workloads cannot list because the agent's data"
+                " is inside it; specify the subdirectories that workloads need instead"
             )

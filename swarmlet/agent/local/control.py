@@ -111,7 +111,7 @@ class ControlServer:
         peer = judge(caller)
         if peer.uid not in {0, os.geteuid()} or peer.confined:
             extra = {"uid": peer.uid, "pid": peer.pid, "confined": peer.confined}
-            _log.warning("a caller of the control socket was refused", extra=extra)
+            _log.warning("refused a client of the control socket", extra=extra)
             user = f"{peer.uid} in a sandbox" if peer.confined else str(peer.uid)
             return Answer(code=Code.FORBIDDEN, fields={"user": user, "role": "owner of the agent"})
         async with asyncio.timeout(REQUEST_S):

@@ -60,7 +60,7 @@ class LocalPorts:
             former.stop_listening()  # the port is free at once; the event loop still watches its sockets
             self._given_up.append(former)
             self._moved.set()
-            self._say_moved(former.port, f"the agent gave {former.port} up to a workload")
+            self._say_moved(former.port, f"the agent released port {former.port} for a workload")
         return self.api.port
 
     async def serve(self, routes: Mapping[str, Route], metrics_routes: Mapping[str, Route]) -> None:
@@ -87,7 +87,7 @@ class LocalPorts:
             self._given_up.pop().close()
 
     def _say_moved(self, usual: int, why: str) -> None:
-        self.note = f"port {usual} is taken; the local API is on {self.api.port} instead{why and f': {why}'}"
+        self.note = f"port {usual} is in use; the local API is on {self.api.port} instead{why and f': {why}'}"
         self._warn(self.note)
 
 

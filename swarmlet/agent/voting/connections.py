@@ -60,7 +60,7 @@ async def vote(data_dir: str, wanted: Vote, node: Node) -> None:
             await _Voter(data_dir, wanted, node).run()
         except* (NativeError, OSError) as failures:
             failure = failures.exceptions[0]
-            _log.warning("this node has no vote for now: %s", failure)
+            _log.warning("this node cannot vote in coordinator elections for now: %s", failure)
             if failure.args[0] == "log-damaged":  # the coordinators then add this node as a new voter
                 await asyncio.to_thread(forget, Path(data_dir, VOTES))
                 pause_s = _PAUSE_S
@@ -117,7 +117,9 @@ class _Voter:
             self._listen(on=False)
             await asyncio.to_thread(self._log.begin, message)
             self._listen(on=True)
-        _log.info("this node keeps the coordinators' log", extra={"from": message.index})
+        _log.info(
+            "this node now stores a copy of the coordinators' replicated log", extra={"from": message.index}
+        )
 
     async def _drop(self, index: int | None = None) -> None:
         async with self._log_lock:
@@ -134,7 +136,7 @@ class _Voter:
                     pause_s = _PAUSE_S
                     await self._pass(line, connection)
             except (ConnectionClosedError, TimeoutError, SwarmletError, msgspec.MsgspecError) as failure:
-                _log.debug("no connection to a coordinator for votes", extra={"why": str(failure)})
+                _log.debug("no connection to a coordinator for voting", extra={"why": str(failure)})
             line.is_open = False
             line.waiting.clear()
             await asyncio.sleep(pause_s)

@@ -71,7 +71,10 @@ class Log:
         except NativeError as failure:
             if failure.args[0] != "log-damaged":
                 raise
-            _log.warning("this node's copy of the coordinators' log is damaged: the node gets a new vote")
+            _log.warning(
+                "this node's copy of the coordinators' replicated log is damaged:"
+                " the node is added again as a new voter"
+            )
             forget(self._directory)
 
     def begin(self, message: Begin) -> None:

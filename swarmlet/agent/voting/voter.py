@@ -40,6 +40,6 @@ def _vacate(directory: Path) -> None:
 
         try:
             forget(directory)
-            _log.info("this node votes no more among the coordinators")
+            _log.info("this node no longer votes in coordinator elections")
         except OSError as failure:
-            _log.warning("this node's copy of the coordinators' log was not deleted: %s", failure)
+            _log.warning("failed to delete this node's copy of the coordinators' replicated log: %s", failure)

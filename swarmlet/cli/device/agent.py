@@ -80,8 +80,8 @@ def add_join(parser: Parser) -> None:
         "--timeout",
         metavar="TIME",
         dest="join_timeout",
-        help="how long to try a first join when no coordinator answers: 30s, 10m; then exit with code 7"
-        " (default: a few times, a minute at most)",
+        help="how long to retry the first join if no coordinator responds, such as 30s or 10m;"
+        " then exit with code 7 (default: a few tries, for at most a minute)",
     )
     add_joining(parser)
     parser.set_defaults(run=join)
@@ -93,11 +93,11 @@ def add_joining(parser: Parser) -> None:
     parser.add_argument(
         "--token-file",
         metavar="FILE",
-        help="a file that holds the join token (SWARM_AUTH_TOKEN_FILE);  -  for standard input",
+        help="a file that contains the join token (SWARM_AUTH_TOKEN_FILE);  -  for standard input",
     )
     parser.add_argument("--once", action="store_true", help="join and exit, without running workloads")
     parser.add_argument(
-        "--at-boot", action="store_true", help="run as a service, which the machine starts at every boot"
+        "--at-boot", action="store_true", help="run as a system service that starts at every boot"
     )
     parser.add_argument("--reset-identity", action="store_true", help="replace an identity that is damaged")
     add_settings(
@@ -219,7 +219,7 @@ def _join_timeout(args: argparse.Namespace) -> float | None:
         return None
     seconds = length_of_time(text)
     if seconds == 0:
-        raise usage_error("--timeout 0 would not try at all", "--timeout 30s")
+        raise usage_error("--timeout must be greater than 0", "--timeout 30s")
     return float(seconds)
 
 
@@ -229,7 +229,7 @@ def add_leave(parser: Parser) -> None:
     parser.add_argument(
         "--force",
         action="store_true",
-        help="leave even if the cluster does not answer; the cluster will still list this node",
+        help="leave even if the cluster is unreachable; the cluster will still list this node",
     )
     parser.add_argument(
         "--uninstall",
@@ -257,7 +257,10 @@ def leave(args: argparse.Namespace, render: Renderer) -> Exit:
     elif manager is not None and manager.options is not None:
         manager.stop()
         manager.uninstall()
-        render.say("its service is removed; to remove settings and program too:  swarmlet leave --uninstall")
+        render.say(
+            "removed the system service; to remove the settings and the program too:"
+            "  swarmlet leave --uninstall"
+        )
     return Exit.DONE
 
 
@@ -269,7 +272,9 @@ def _leave(config: Config, render: Renderer, *, force: bool) -> None:
     result = complete(leave_cluster(config, force=force))
     if result.node:
         render.out(result.node)
-    notice = "the cluster knows" if result.told else "the cluster did not answer and still lists this node"
+    notice = (
+        "the cluster was notified" if result.told else "the cluster did not respond and still lists this node"
+    )
     if result.node is None:
         render.say(f"removed the damaged identity; workloads on this device were left running; {notice}")
     else:
@@ -277,17 +282,19 @@ def _leave(config: Config, render: Renderer, *, force: bool) -> None:
     if result.detail:
         render.warn(result.detail)
     if contained():
-        render.say("Docker may start this container again; to remove it: docker rm -f NAME")
+        render.say("Docker may restart this container; to remove it: docker rm -f NAME")
 
 
 def add_test_connection(parser: Parser) -> None:
     """Add the options of ``test-connection``."""
     add_common(parser)
     parser.add_argument(
-        "--token", metavar="TOKEN", help="a join token, to verify that the right cluster answers"
+        "--token",
+        metavar="TOKEN",
+        help="a join token, to verify that the address belongs to the token's cluster",
     )
     parser.add_argument(
-        "--token-file", metavar="FILE", help="a file that holds the join token;  -  for standard input"
+        "--token-file", metavar="FILE", help="a file that contains the join token;  -  for standard input"
     )
     add_output(parser, ("table", "json", "yaml"))
     add_settings(parser, node_settings.SETTINGS, frozenset({"cluster", "data_dir", "discovery_port"}))
@@ -308,13 +315,15 @@ def test_connection(args: argparse.Namespace, render: Renderer) -> Exit:
     is_lost = not (known.endpoints or config.cluster or loaded.chosen("data_dir"))
     if is_lost and (other := other_node(config.data_dir)):
         hint = f"{other};  or  swarmlet test-connection --cluster HOST:PORT"
-        raise usage_error("no address to test is known", hint)
+        raise usage_error("no cluster address is configured", hint)
     checks = complete(connection_test.test_connection(config, known))
     view = {"apiVersion": API_VERSION, "items": checks}
     render.emit(view, args.output, table=lambda _wide: _reach_table(checks), names=list)
     if any(check.trusted or (check.reached and check.trusted is None) for check in checks):
         if all(check.trusted is None for check in checks if check.reached):
-            render.say("compare the key with the one that  stratoswarm cluster status  shows")
+            render.say(
+                "to verify the cluster, compare this key with the output of  stratoswarm cluster status"
+            )
         return Exit.DONE
     refused = any(check.trusted is False for check in checks)
     return Exit.REFUSED if refused else Exit.UNREACHABLE

@@ -57,7 +57,8 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
     """Make the machine start this device's node at boot, and start it now; ``join`` makes a new one."""
     if args.once:
         raise usage_error(
-            "--once exits after joining, but --at-boot keeps the agent running", "leave one of them out"
+            "--once exits after joining, but --at-boot keeps the agent running",
+            "use only one of these options",
         )
     found, typed = _node(args), at_boot.typed(NODE, args)
     if found.uid != os.geteuid():
@@ -99,7 +100,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         installation.install(needs)
         installation.is_changed |= is_group  # its service was stopped
         if running:
-            render.say(f"the service takes over from the agent that runs here (process {running})")
+            render.say(f"replacing the running agent (process {running}) with the system service")
             changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))
             at_boot.stop_process(running, lambda: installed.holder(AGENT, directory) == running)
         if code := installation.start(lambda: _is_up(directory), _START_S):
@@ -135,9 +136,12 @@ def _node(args: argparse.Namespace) -> Found:
     if clusters:
         raise at_boot.second(CLUSTER, clusters, _OF_CLUSTER)
     if installed.has_data(AGENT, _OF_CONTAINER):
-        hint = "keep that one, which Docker starts at boot; or first  docker exec swarmlet swarmlet leave"
+        hint = (
+            "keep using that container, which Docker starts at boot;"
+            " or first run  docker exec swarmlet swarmlet leave"
+        )
         raise error(
-            Code.SECOND_BESIDE_IT, thing="node", where=f"in a container with {_OF_CONTAINER}", hint=hint
+            Code.SECOND_BESIDE_IT, thing="node", where=f"in a container that uses {_OF_CONTAINER}", hint=hint
         )
     return found
 
@@ -221,11 +225,11 @@ def _is_up(directory: str) -> bool:
 
 def _announce(status: StatusView | None, render: Renderer, *, is_member: bool) -> None:
     if status is None:
-        render.warn("the agent is running but does not answer yet; to check it: swarmlet status")
+        render.warn("the agent is running but is not responding yet; to check it: swarmlet status")
         return
     who = f"{status.node} of the cluster {status.cluster}"
     if is_member:
-        render.say(f"this device is {who} already; no token is needed or used")
+        render.say(f"this device is already {who}; no token is needed or used")
         for note in status.notes:
             render.warn(note)
     elif status.engine_fault:  # the join ran as root, and the service does not

@@ -89,7 +89,10 @@ def config_show(args: argparse.Namespace, render: Renderer) -> Exit:
     view = {"apiVersion": API_VERSION, "items": [row._asdict() for row in settings_rows]}
     render.emit(view, args.output, table=lambda _wide: (columns, table), names=list)
     if manager is not None:
-        render.say(f"the environment includes {manager.settings}, with which {manager.name} runs the agent")
+        render.say(
+            f"the environment includes the settings in {manager.settings},"
+            f" which {manager.name} passes to the agent"
+        )
     for warning in settings.warnings:
         render.warn(warning)
     return Exit.USAGE if settings.problems else Exit.DONE
@@ -102,7 +105,7 @@ def add_token_inspect(parser: Parser) -> None:
         "token", nargs="?", help="the join token; safer:  --token-file FILE,  or  -  for standard input"
     )
     parser.add_argument(
-        "--token-file", metavar="FILE", help="a file that holds the join token;  -  for standard input"
+        "--token-file", metavar="FILE", help="a file that contains the join token;  -  for standard input"
     )
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=token_inspect)
@@ -150,7 +153,7 @@ def token_inspect(args: argparse.Namespace, render: Renderer) -> Exit:
         name_pattern=claims.name_pattern,
     )
     render.emit(facts, args.output, table=lambda _wide: (("WHAT", "VALUE"), _lines(facts)), names=list)
-    render.say("only the cluster knows whether the token is still valid")
+    render.say("only the cluster can tell whether the token is still valid")
     return Exit.DONE
 
 

@@ -36,7 +36,7 @@ def add_discover(parser: Parser) -> None:
         "--token", metavar="TOKEN", help="a join token, to show which of the clusters found it belongs to"
     )
     parser.add_argument(
-        "--token-file", metavar="FILE", help="a file that holds the join token;  -  for standard input"
+        "--token-file", metavar="FILE", help="a file that contains the join token;  -  for standard input"
     )
     add_output(parser, ("table", "json", "yaml", "name"))
     only = frozenset({"cluster", "data_dir", "discovery_port", "bind_interface"})
@@ -65,7 +65,9 @@ def discover(args: argparse.Namespace, render: Renderer) -> Exit:
     _narrate(view, render)
     if view.usable:
         if not expected.pins:
-            render.say("compare the key with the one that  stratoswarm cluster status  shows")
+            render.say(
+                "to verify the cluster, compare this key with the output of  stratoswarm cluster status"
+            )
         return Exit.DONE
     return Exit.NOT_FOUND
 
@@ -148,11 +150,11 @@ def _narrate(view: DiscoveryView, render: Renderer) -> None:
             render.say(f"{way.way}: ignored {count}: {reason}")
     for endpoint in view.unreached[:_SHOWN_UNREACHED]:
         render.say(
-            f"{endpoint.address} ({','.join(endpoint.ways)}): no cluster there: {_plain(endpoint.problem)}"
+            f"{endpoint.address} ({','.join(endpoint.ways)}): no cluster found: {_plain(endpoint.problem)}"
         )
     more = len(view.unreached) - _SHOWN_UNREACHED
     if more > 0:
-        render.say(f"and {more} more addresses with no cluster there; -o json lists them")
+        render.say(f"and {more} more addresses without a cluster; to list them, add -o json")
 
 
 def _plain(text: str) -> str:

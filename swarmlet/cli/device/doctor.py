@@ -36,7 +36,7 @@ def add_doctor(parser: Parser) -> None:
     """Add the options of ``doctor``."""
     add_common(parser)
     parser.add_argument(
-        "--token", metavar="TOKEN", help="a join token: doctor then also looks for its cluster and checks it"
+        "--token", metavar="TOKEN", help="a join token, to also find and check the token's cluster"
     )
     add_output(parser, ("table", "json", "yaml"))
     add_settings(parser, node_settings.SETTINGS, _SETTINGS)
@@ -63,7 +63,7 @@ def doctor(args: argparse.Namespace, render: Renderer) -> Exit:
         render.say(f"{manager.name} {runs} and {boot}, with the settings in {manager.settings}")
         _warn_of_hidden(manager, config, render)
     if other:
-        render.warn(f"this machine has a node that was not checked; next: {other}")
+        render.warn(f"this machine has another node, which was not checked; next: {other}")
     failed = sum(finding.state == checks.FAILED for finding in report.findings)
     warned = sum(finding.state == checks.WARNING for finding in report.findings)
     render.say(
@@ -77,7 +77,7 @@ def _warn_of_hidden(manager: Manager, config: Config, render: Renderer) -> None:
     """Warn when the service cannot see what the checks have found, which run outside it."""
     if what := manager.hides(Needs(devices=bool(config.devices), paths=config.readable_dirs)):
         render.warn(
-            f"the agent's systemd unit hides the {what} that the settings name; next:"
+            f"the agent's systemd unit blocks access to the {what} in your settings; next:"
             f" {sudo()}{at_boot(manager.program)}"
         )
 

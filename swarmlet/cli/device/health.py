@@ -39,7 +39,7 @@ def examine(data_dir: str) -> HealthView:
 def _starting() -> HealthView:
     degraded = Health.DEGRADED.name.lower()
     check = CheckView(
-        name="agent", status=degraded, since_seconds=0, why="it is starting or joining the cluster"
+        name="agent", status=degraded, since_seconds=0, why="the agent is starting or joining the cluster"
     )
     return HealthView(status=degraded, node=None, version=__version__, uptime_seconds=0, checks=(check,))
 

@@ -48,7 +48,7 @@ def add_share(parser: Parser) -> None:
         "folders",
         nargs="*",
         metavar="[NAME=]PATH[:ro]",
-        help="a folder to share (add :ro for read-only); without any, list the shared folders",
+        help="a host folder to share (add :ro for read-only); omit it to list the host folders",
     )
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=share)
@@ -57,9 +57,7 @@ def add_share(parser: Parser) -> None:
 def add_unshare(parser: Parser) -> None:
     """Add the options of ``unshare``."""
     _add_options(parser)
-    parser.add_argument(
-        "folders", nargs="+", metavar="FOLDER", help="the name or the path of a shared folder"
-    )
+    parser.add_argument("folders", nargs="+", metavar="FOLDER", help="the name or the path of a host folder")
     parser.set_defaults(run=unshare)
 
 
@@ -114,17 +112,26 @@ def unshare(args: argparse.Namespace, render: Renderer) -> Exit:
         for word in args.folders:
             named = {one for one in now.folders if word == one.name or _whole(word) == one.path}
             if not named:
-                raise usage_error(f"{word} is not shared", "swarmlet share  lists the shared folders")
+                raise usage_error(f"{word} is not shared", "to list the host folders, run: swarmlet share")
             if not named <= {*kept.folders}:
-                raise usage_error(f"SWARM_FOLDERS shares {word}", "remove it there, and restart the agent")
+                raise usage_error(
+                    f"{word} is shared by the setting SWARM_FOLDERS",
+                    "remove the folder from SWARM_FOLDERS, and restart the agent",
+                )
             gone |= named
         now = _change(config, replace(kept, folders=tuple(one for one in kept.folders if one not in gone)))
     for folder in sorted(gone):
         if folder in now.folders:
-            render.warn(f"SWARM_FOLDERS still shares {folder.path}: remove it there, and restart the agent")
+            render.warn(
+                f"SWARM_FOLDERS still shares {folder.path}:"
+                " remove the folder from that setting, and restart the agent"
+            )
         else:
             Path(config.data_dir, KNOWN, folder.name).unlink(missing_ok=True)
-            render.say(f"{folder.path} is no longer shared; a container that has it keeps it until it exits")
+            render.say(
+                f"{folder.path} is no longer shared;"
+                " containers that already mount it keep access until they exit"
+            )
     return Exit.DONE
 
 
@@ -139,13 +146,17 @@ def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
         now = _change(config, replace(kept, privileged=wanted))
     if now.privileged != wanted:
         raise usage_error(
-            "the setting SWARM_PRIVILEGED overrides this command", "remove it, and restart the agent"
+            "the setting SWARM_PRIVILEGED overrides this command",
+            "unset SWARM_PRIVILEGED, and restart the agent",
         )
     if wanted:
-        render.say("administrators of the cluster may now run privileged apps here, which amounts to root")
+        render.say(
+            "administrators of the cluster can now run privileged apps on this node,"
+            " which gives them root access"
+        )
         render.say("next: stratoswarm deploy --privileged")
     else:
-        render.say("privileged apps are not allowed here; those that run are stopped")
+        render.say("privileged apps are not allowed on this node; running privileged apps are stopped")
     return Exit.DONE
 
 
@@ -163,7 +174,9 @@ def _in_effect(config: Config) -> Sharing:
         return msgspec.convert(send_command(config.data_dir, Command("sharing"), _ANSWER_S), Sharing)
     except SwarmletError as failure:
         if failure.code == Code.USAGE:
-            raise usage_error("the running agent is too old for this", "update it, or restart it") from None
+            raise usage_error(
+                "the running agent is too old for this command", "update the agent, or restart it"
+            ) from None
         if failure.code != Code.AGENT_NOT_RUNNING:
             raise
         return sharing.in_effect(config)
@@ -185,7 +198,7 @@ def _whole(path: str) -> str:
 def _folder_of(entry: str) -> ListedFolder:
     name, path, read_only = re.findall(r"(?s)\A(?:([^/=]*)=)?(.*?)(:ro)?\Z", entry)[0]
     if not path:
-        raise usage_error(f"{entry!r} names no folder", "swarmlet share /srv/films")
+        raise usage_error(f"{entry!r} does not contain a folder path", "swarmlet share /srv/films")
     return ListedFolder(name, _whole(path), bool(read_only))
 
 
@@ -197,7 +210,7 @@ def _prepare(folder: ListedFolder, data_dir: str, render: Renderer) -> None:
             Path(folder.path).mkdir(parents=True)
         except OSError as failure:
             detail = f"{folder.path} cannot be created: {(failure.strerror or str(failure)).lower()}"
-            raise usage_error(detail, "create it, and run this command again") from None
+            raise usage_error(detail, "create the folder, and run this command again") from None
         render.say(f"created {folder.path}")
     elif found.trouble:
         fix = found.fix if found.is_missing or found.is_away else "share another folder"
@@ -212,7 +225,7 @@ def _open_service(data_dir: str, render: Renderer) -> None:
     command, found = at_boot(manager.program), find_command(manager.program)
     start = installation.command(manager.program) if installation.launcher() is None else found and (found,)
     if manager.options is not None and start:
-        render.say(f"updating the service {manager.program}, so that it can write backups to shared folders")
+        render.say(f"updating the service {manager.program}, so that it can write backups to host folders")
         if not subprocess.run([*start, *command.split()[1:], "--quiet"], check=False).returncode:
             return
-    render.say(f"apps can use the folder now; to keep backups in it, also run  {sudo()}{command}")
+    render.say(f"apps can use the folder now; to store backups in it, also run  {sudo()}{command}")

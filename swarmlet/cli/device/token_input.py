@@ -66,7 +66,7 @@ def take_token(text: str | None, path: str | None, render: Renderer) -> Token | 
         if kind == "token-prefix" and "-" in {text, path}:
             detail = f"standard input was empty, or {detail}"
         elif text is not None and len(text) < _SHORT_BYTES and os.path.isfile(text):  # noqa: PTH113
-            detail = f"{text} is a file: give it with --token-file"
+            detail = f"{text} is a file: pass it with --token-file"
         raise from_native(kind, detail, path=path or "-") from None
 
 

@@ -63,18 +63,18 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     if manager is not None:
         manager.stop()
         manager.uninstall()
-        removed.append(f"the service of {manager.name}")
+        removed.append(f"the {manager.name} service")
     removed += _remove_data(Path(directory), render)
     if all(other.uid != os.geteuid() for other in _other_nodes()):  # no other node needs the rest
         removed += _remove_settings()
         with Changes() as changes:
             removed += map(str, program.uninstall_agent(home(), changes))
         if installation.launcher() is None and not python_agent.is_running():
-            render.say(f"pip installed the program; to remove it:  {uninstall_command()}")
+            render.say(f"the program was installed with pip; to remove it:  {uninstall_command()}")
         removed += map(str, (*program.remove_unpacked(home()), *program.remove_python_agents(home())))
     os.sync()
     if removed or not clusters:
-        render.say(f"removed {', '.join(removed)}" if removed else "nothing of swarmlet is installed here")
+        render.say(f"removed {', '.join(removed)}" if removed else "found no swarmlet installation to remove")
     for line in clusters:
         render.say(line)
 
@@ -84,8 +84,8 @@ def _of_cluster(cluster: installed.Found) -> str:
     command = f"{sudo(cluster.uid)}stratoswarm down --uninstall --data-dir {shlex.quote(cluster.directory)}"
     owner = "" if cluster.uid in {0, os.geteuid()} else " as its owner"
     return (
-        f"this machine has the cluster in {cluster.directory}, and a node that  up  runs belongs to that"
-        f" cluster and stays; to uninstall both{owner}:  {command}"
+        f"the cluster in {cluster.directory} and its local node, which  up  started, are still installed;"
+        f" to uninstall both{owner}:  {command}"
     )
 
 
@@ -114,11 +114,11 @@ def _remove_data(directory: Path, render: Renderer) -> list[str]:
             remove(entry)
     if volumes:
         render.say(
-            f"kept the volumes that hold data: {few(volumes, _NAMED)}; those of processes are in"
-            f" {directory}/volumes, those of containers in their engine:  docker volume ls"
+            f"kept the volumes that contain data: {few(volumes, _NAMED)};"
+            f" process volumes are in {directory}/volumes; to list container volumes:  docker volume ls"
         )
     elif others := sorted(entry.name for entry in real.iterdir()):
-        render.say(f"kept {directory}, which holds other files: {few(others, _NAMED)}")
+        render.say(f"kept {directory}, which contains other files: {few(others, _NAMED)}")
     remove_if_empty(real)
     if real.exists():
         return [f"the agent's files in {directory}"]

@@ -79,7 +79,7 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         founded = steps.prepare() if is_idle else False
         installation.install(needs)
         if running is not None:
-            render.say(f"the service takes over from the cluster that runs here (process {running})")
+            render.say(f"replacing the running cluster (process {running}) with the system service")
             changes.after_undo(lambda: at_boot.run_again(CLUSTER, directory, earlier, render))
             at_boot.stop_process(running, lambda: _process_of(directory) is not None)
         start = _Start(directory, has_node=needs.node)
@@ -90,7 +90,7 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         try:
             render.say(sudo_login.log_in(caller, start.cluster, Api(socket_of(directory))))
         except SwarmletError as failure:
-            render.warn(f"commands need sudo, as {caller.pw_name} could not be logged in: {failure.what}")
+            render.warn(f"commands need sudo, because logging in {caller.pw_name} failed: {failure.what}")
         os.sync()  # people test a new service by pulling the plug
     installation.report(_UNDO)
     return Exit.DONE
@@ -160,7 +160,7 @@ class _Start:
         """Print what came up."""
         log = sudo(os.geteuid()) + manager.log_command
         if self.cluster is None:
-            late = f"the coordinator does not answer yet; to see why:  {log}"
+            late = f"the coordinator is not responding yet; to see why:  {log}"
             render.warn(
                 up.WAITS if self._answered else late if installed.is_cluster(self._directory) else up.ALONE
             )
@@ -187,16 +187,18 @@ def start(manager: Manager, directory: str, args: argparse.Namespace, render: Re
     code = at_boot.run_service(manager, watch.is_over, _START_S, render)
     if code is not None:
         manager.stop()
-        raise at_boot.ended(manager, code, "its data stay", "solve that, then  stratoswarm up")
+        raise at_boot.ended(
+            manager, code, "the cluster's data is kept", "fix the problem, then run  stratoswarm up"
+        )
     watch.announce(manager, render, steps, founded=founded)
-    render.say(f"{manager.name} keeps it running; {at_next_boot(manager)}")
+    render.say(f"{manager.name} keeps the cluster running; {at_next_boot(manager)}")
     return Exit.DONE
 
 
 def at_next_boot(manager: Manager) -> str:
     """Return whether the next boot starts a service, with the command that changes that."""
     if manager.starts_at_boot():
-        return f"it starts at every boot; to end that:  {sudo(os.geteuid())}{_UNDO}"
+        return f"it starts at every boot; to turn that off:  {sudo(os.geteuid())}{_UNDO}"
     return f"it does not start at boot; to change that:  {sudo(os.geteuid())}stratoswarm up --at-boot"
 
 
@@ -210,7 +212,7 @@ def uninstall(manager: Manager, directory: str, render: Renderer) -> None:
     log_out(render)
     os.sync()
     render.say(
-        "the cluster does not start at boot any more: its service is removed, its data and the program stay"
+        "the cluster no longer starts at boot: its service was removed; its data and the program are kept"
     )
     if settings := " ".join(f"{name}={text}" for name, text in variables.items()):
         render.say(f"the service's settings were: {settings}")

@@ -31,14 +31,14 @@ GOSSIPED_MS = 7 * 86_400_000
 #: Seconds for which a backup waits for the coordinator to name its addresses.
 _ASKING_S = 3.0
 _NODE_MOVES = (
-    "- the node beside the backed up coordinator runs here now, under its old name; an agent that"
-    " stayed on that machine stops, as do its workloads (SWL-216), and can join as a new node."
-    " Its volumes are not in this backup: apps that had data there wait for  stratoswarm volume"
-    " restore"
+    "- the node that ran on the old coordinator's machine now runs on this machine, with the same name."
+    " If its agent is still running on the old machine, that agent stops"
+    " with its workloads (SWL-216) and can join as a new node. The node's volumes are not in this backup:"
+    " apps with data on that node wait until you run  stratoswarm volume restore"
 )
 _TRIAL = (
-    "- this is a test restore: no node will connect to it; start it, check it, stop it, and delete the"
-    " directory"
+    "- this is a test restore: no node will connect to it;"
+    " start and check the cluster, then stop it and delete the directory"
 )
 
 
@@ -49,7 +49,7 @@ def add_backup(parser: Parser) -> None:
     parser.add_argument(
         "--without-content",
         action="store_true",
-        help="leave out pushed images and the files of workloads, which may be large",
+        help="exclude pushed images and the files of workloads, which may be large",
     )
     _add_passphrase(parser, "encrypts the keys in the backup")
     parser.set_defaults(run=backup)
@@ -76,7 +76,8 @@ def _add_passphrase(parser: Parser, purpose: str) -> None:
     parser.add_argument(
         "--passphrase-file",
         metavar="FILE",
-        help=f"a file whose first line {purpose}; without it the command asks you",
+        help=f"a file with the passphrase that {purpose}, in its first line (default:"
+        " prompt for the passphrase)",
     )
 
 
@@ -86,13 +87,18 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
 
     name = contexts.meant(args)
     if name != LOCAL:
-        detail = f"a backup is made on the cluster's own machine, and the context {name} is on another one"
-        raise usage_error(detail, "run it there, or add  --data-dir  for a cluster of this machine")
+        detail = (
+            "a backup must be created on the coordinator's machine,"
+            f" but the context {name} is a remote cluster"
+        )
+        raise usage_error(
+            detail, "run the command on that machine, or add  --data-dir  to back up a local cluster"
+        )
     directory = _directory(args)
     become_newest(load_cluster_settings(args).config)
     piped = args.file == "-"
     if piped and sys.stdout.isatty():
-        raise usage_error("a terminal cannot show a backup", f"{_command('backup', args)} > FILE")
+        raise usage_error("cannot write a backup to a terminal", f"{_command('backup', args)} > FILE")
     options = work.BackupOptions(
         directory,
         lambda: take_passphrase(args.passphrase_file, render, twice=True),
@@ -105,7 +111,7 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
         work.stream_backup(options, sys.stdout.buffer) if piped else work.write_backup(options, args.file)
     )
     size = "" if piped else f", {os.stat(args.file).st_size / 1e6:.1f} MB"  # noqa: PTH116
-    render.say(f"backed up the cluster {manifest.cluster_name} as it is at {instant(manifest.made_ms)}{size}")
+    render.say(f"backed up the cluster {manifest.cluster_name} as of {instant(manifest.made_ms)}{size}")
     name = "FILE" if piped else shlex.quote(args.file)
     render.say(f"to restore it on any machine: stratoswarm cluster restore {name}, with the same passphrase")
     return Exit.DONE
@@ -146,8 +152,7 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
     manifest, start = restored.manifest, "up" if restored.has_node else "cluster start"
     render.out(manifest.cluster_id)
     render.say(
-        f"the cluster {manifest.cluster_name} is back in {directory},"
-        f" as it was at {instant(manifest.made_ms)}"
+        f"restored the cluster {manifest.cluster_name} to {directory}, as of {instant(manifest.made_ms)}"
     )
     now_ms = SystemClock().wall_ms()
     if restored.missing:
@@ -161,7 +166,8 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
         render.say(_NODE_MOVES)
     if judge(now_ms, manifest.made_ms, clock_is_synchronised) is Clocks.AHEAD:
         render.say(
-            f"- this machine's clock says {instant(now_ms)}: if that is right, start with --accept-clock"
+            f"- this machine's clock is set to {instant(now_ms)}:"
+            " if that is right, start the cluster with --accept-clock"
         )
     options = [] if args.data_dir is None else ["--data-dir", os.path.abspath(args.data_dir)]  # noqa: PTH100
     render.say(f"next: {shlex.join(['stratoswarm', *start.split(), *options])}")
@@ -170,7 +176,10 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
 
 def _about(made_ms: int, now_ms: int) -> Iterator[str]:
     """Yield lines that say which data a restored cluster has and which it lacks."""
-    yield "- nodes come back by themselves, with their work, also to another address on their network"
+    yield (
+        "- nodes reconnect automatically with their workloads,"
+        " even if the coordinator has a new address on their network"
+    )
     yield (
         "workloads started since the backup will stop, and those stopped since then will run again:"
         " stratoswarm ps"
@@ -180,10 +189,13 @@ def _about(made_ms: int, now_ms: int) -> Iterator[str]:
         yield f"- nodes that you removed between {forgotten} are members again: stratoswarm nodes rm NAME"
     else:
         yield (
-            "- nodes that you removed since then stay removed as soon as a member that knows it is back:"
-            " stratoswarm nodes ls"
+            "- nodes that you removed since the backup stay removed,"
+            " once a node that recorded the removal reconnects; to check: stratoswarm nodes ls"
         )
-    yield "- join tokens used or revoked since then may be valid again: stratoswarm cluster token ls"
+    yield (
+        "- join tokens used or revoked since the backup may be valid again; to check:"
+        " stratoswarm cluster token ls"
+    )
 
 
 def _directory(args: argparse.Namespace) -> Path:

@@ -38,12 +38,12 @@ from swarmlet.model.requests import MintRequest
 from swarmlet.model.views import ClusterView, MintedView
 
 _JOIN_LINE_LIVES_S = 3600
-_ENGINE_MEANS = "the cluster may use Docker or Podman on the device, which gives it root there"
+_ENGINE_MEANS = "the cluster can use Docker or Podman on the device, which gives it root access to the device"
 _NODE_TIMEOUT_S = 10.0
 _UP = "the cluster is up:"
 _NAME = "stratoswarm"
 _NODE_ENDED = "the local node exited with code"
-_MEND = "next: solve the node's problem above, then  stratoswarm down  and  stratoswarm up"
+_MEND = "next: fix the node's error above, then run  stratoswarm down  and  stratoswarm up"
 
 
 # ---- init, start
@@ -94,10 +94,10 @@ def _found(args: argparse.Namespace, render: Renderer) -> str:
     )
     if token.exists() and not database.exists():
         hint = (
-            "stratoswarm up --join INVITATION,  with the same one as before;"
-            f"  for a new cluster, remove {token}"
+            "run  stratoswarm up --join INVITATION  with the same invitation as before;"
+            f" or, to create a new cluster, remove {token}"
         )
-        raise usage_error("this machine began to join a cluster as a coordinator, and did not finish", hint)
+        raise usage_error("this machine started joining a cluster as a coordinator, but did not finish", hint)
     record = init_cluster(Path(directory), args.name, SystemClock())
     # No record can show that the clock is wrong, but a reader of this line can notice it.
     when = f"at {instant(record.created_ms)} by this machine's clock"
@@ -123,7 +123,7 @@ def _add_accept_clock(parser: Parser) -> None:
     parser.add_argument(
         "--accept-clock",
         action="store_true",
-        help="trust this machine's clock even if the cluster's records say another time",
+        help="trust this machine's clock even if it disagrees with the times that the cluster has recorded",
     )
 
 
@@ -153,13 +153,14 @@ def add_up(parser: Parser) -> None:
     parser.add_argument(
         "--no-root",
         action="store_true",
-        help="never let containers start as root on this machine's new node, or with the printed token",
+        help="do not let containers start as root on this machine's new node,"
+        " or on a node that joins with the printed token",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="run in the background;  stratoswarm down  stops it"
     )
     parser.add_argument(
-        "--at-boot", action="store_true", help="run as a service, which the machine starts at every boot"
+        "--at-boot", action="store_true", help="run as a system service that starts at every boot"
     )
     _add_join(parser)
     _add_accept_clock(parser)
@@ -177,7 +178,7 @@ def up_command(args: argparse.Namespace, render: Renderer) -> Exit | int:
     record = Record(config.data_dir)
     manager = None if is_kept() else service_of(_NAME, config.data_dir)
     if _types_api(args) and _is_running(record):
-        render.say("the cluster runs already; all options except --api are ignored")
+        render.say("the cluster is already running; all options except --api are ignored")
         return switch_api(Api(socket_of(config.data_dir)), config.api, render)
     _refuse_running(record, render)
     if manager is not None:
@@ -229,12 +230,12 @@ def _refuse_running(record: Record, render: Renderer) -> None:
         record.check()
     except SwarmletError as failure:
         if failure.code == Code.ALREADY_RUNNING and (end := read_end(Path(record.directory))):
-            render.say("only the node of this machine runs; its coordinator has stopped")
+            render.say("only this machine's node is running; the coordinator has stopped")
             raise end from None
         if (
             failure.code == Code.ALREADY_RUNNING
         ):  # people type  up -d  for an application, as with Docker Compose
-            render.say("the cluster runs already; to start an app, run  stratoswarm deploy")
+            render.say("the cluster is already running; to start an app, run  stratoswarm deploy")
         raise
 
 
@@ -282,7 +283,7 @@ def _up(
             coordinator, cluster = up.start_coordinator(plan, directory, api, interrupted, meanwhile)
         except up.EndedError as ended:
             if founded:
-                render.say(f"the new cluster stays in {directory}; the next  stratoswarm up  starts it")
+                render.say(f"the new cluster is kept in {directory}; to start it, run  stratoswarm up  again")
             if ended.code != Exit.REFUSED or node is None:
                 raise
             up.end(children)
@@ -426,9 +427,9 @@ def _await_node(child: up.Child, api: Api, render: Renderer, interrupted: up.Int
     code = child.process.poll()
     if code in up.FINAL:
         child.given_up = True
-        render.warn(f"{_NODE_ENDED} {code} and does not restart; the cluster continues without it")
+        render.warn(f"{_NODE_ENDED} {code} and will not be restarted; the cluster keeps running without it")
         return
-    render.warn("the local node is not ready yet; the cluster continues without it")
+    render.warn("the local node is not ready yet; the cluster keeps running without it")
 
 
 def _mint(api: Api, *, expires_s: int, allow: tuple[str, ...] = ()) -> tuple[str, MintedView]:
@@ -451,10 +452,10 @@ def _announce(
     # A file, the journal or a container's log keeps this output, and no live token may be there (T11).
     if founded and sys.stdout.isatty():
         token, minted = _mint(api, expires_s=_JOIN_LINE_LIVES_S, allow=allow)
-        render.say("to join one device within an hour, run on it:")
+        render.say("to join one device, run this on that device within an hour:")
         if minted.installer is not None:
             render.out(join_command.curl(minted.installer, token))
-            render.say("or, where swarmlet is installed:")
+            render.say("or, if swarmlet is already installed:")
         render.out(f"swarmlet join --token {token}")
         render.say(f"this token ({minted.jti[:12]}) allows containers: {_ENGINE_MEANS}")
         render.say(f"to join more devices: {create}")
@@ -494,7 +495,7 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
         for message in (up.WAITS, up.ALONE):
             if message in output:
                 if end := read_end(Path(directory)):
-                    render.warn(f"the coordinator ended because {end.what} ({end.code}); next: {end.next}")
+                    render.warn(f"the coordinator exited because {end.what} ({end.code}); next: {end.next}")
                 render.say(f"{message} (process {child.pid}, log {log})")
                 _say_when_it_ends(args, render)
                 return Exit.DONE

@@ -14,9 +14,9 @@ from swarmlet.workloads.containers.identity import LABEL_NODE
 
 #: What each kind is to the user, and the words of the command that removes it, in the order that works.
 _KINDS = {
-    "container": ("containers stay, and keep running; to remove them", "rm --force"),
-    "network": ("networks stay; to remove them", "network rm"),
-    "volume": ("volumes stay, with their data; to delete them permanently", "volume rm"),
+    "container": ("containers are still running; to remove them", "rm --force"),
+    "network": ("networks were kept; to remove them", "network rm"),
+    "volume": ("volumes were kept with their data; to delete them permanently", "volume rm"),
 }
 
 
@@ -40,4 +40,7 @@ def leftovers(directory: str) -> Iterator[str]:
             if names:
                 yield f"{_KINDS[kind][0]}:  {program} {_KINDS[kind][1]} {shlex.join(names)}"
         if any(found.values()):
-            yield f"images stay too, as other programs may use them; to list them:  {program} image ls"
+            yield (
+                "images were kept too, because other programs may use them; to list them:"
+                f"  {program} image ls"
+            )

@@ -39,7 +39,7 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
         existing = read_own(directory)
         if existing is None:
             raise error(Code.JOIN_OCCUPIED, path=str(directory))
-        render.say(f"this machine is the coordinator {existing.name} already; the invitation is not used")
+        render.say(f"this machine is already the coordinator {existing.name}; the invitation was not used")
         return
     if is_taken(directory):
         raise error(Code.JOIN_OCCUPIED, path=str(directory))
@@ -50,8 +50,8 @@ def enter(text: str, config: ClusterConfig, render: Renderer) -> None:
     request = _request(config, _own_host(endpoint), machine_name())
     entered = api.coordinators.add(request)
     render.say(
-        f"this machine becomes the coordinator {entered.name} of {entered.cluster}; fetching the cluster's"
-        " data ..."
+        f"adding this machine to {entered.cluster} as the coordinator {entered.name};"
+        " downloading the cluster's data ..."
     )
     own = Own(entered.number, entered.name)
     try:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from swarmlet.boot.installed import Found
 
 _PROGRAM = "stratoswarm"
-_WITH_SUDO = "the same command with sudo, as there is a cluster in {}"
+_WITH_SUDO = "run the same command with sudo, because there is a cluster in {}"
 
 
 def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletError:
@@ -33,7 +33,7 @@ def with_others(failure: SwarmletError, *, is_named: bool = False) -> SwarmletEr
         if not os.path.exists(f"{os.path.dirname(path)}/{DATABASE}"):  # noqa: PTH110, PTH120
             if other := first or of_others():  # up  would make a second cluster
                 return error(failure.code, **{**failure.fields, "instead": other})
-            first = "for a cluster on another machine  stratoswarm login INVITATION"
+            first = "to use a cluster on another machine, run  stratoswarm login INVITATION"
     return failure if not first else error(failure.code, **{**failure.fields, "first": f"{first};  or  "})
 
 
@@ -43,8 +43,8 @@ def with_roots_service(failure: SwarmletError) -> SwarmletError:
     if manager is None:
         return failure
     advice = (
-        f"sudo stratoswarm up --at-boot  starts its service and renews your login;"
-        f"  sudo {manager.log_command}  says why it does not answer"
+        "to start the cluster's service and renew your login, run  sudo stratoswarm up --at-boot;"
+        f"  to see its logs, run:  sudo {manager.log_command}"
     )
     return error(failure.code, **{**failure.fields, "instead": advice})
 
@@ -56,8 +56,13 @@ def of_service(socket: str) -> str:
         return ""
     if not manager.is_running():
         start = f"{sudo(os.geteuid())}stratoswarm up"
-        return f"{start}  starts its service, which is stopped;  {manager.log_command}  says why it ended"
-    return f"the same command in a moment, as its service may be restarting; its log:  {manager.log_command}"
+        return (
+            f"to start the stopped service, run  {start};  to see why it stopped, run:  {manager.log_command}"
+        )
+    return (
+        "retry in a moment, because the cluster's service may be restarting; to see its logs:"
+        f"  {manager.log_command}"
+    )
 
 
 def of_roots_service() -> str:
@@ -72,16 +77,20 @@ def beside_roots_service() -> str:
     if manager is None:
         return ""
     return (
-        f"this machine has a cluster already, which {manager.name} runs for root in"
-        f" {_directory_of_root(manager)}; this command creates a second one."
-        " For the first:  stratoswarm down,  then each command with sudo"
+        f"this machine already has a cluster, which {manager.name}"
+        f" runs for root in {_directory_of_root(manager)}; this command creates a second one."
+        " To use the existing cluster, run  stratoswarm down,  then run each command with sudo"
     )
 
 
 def of_others() -> str:
     """Return the advice for a cluster of another user, as far as this one can see it."""
     found = _of_another_user()
-    return f"the same command {way_to(found)}, as there is a cluster in {found.directory}" if found else ""
+    return (
+        f"run the same command {way_to(found)}, because there is a cluster in {found.directory}"
+        if found
+        else ""
+    )
 
 
 def beside_users() -> str:
@@ -90,8 +99,8 @@ def beside_users() -> str:
     if found is None:
         return ""
     return (
-        f"this machine has a cluster already, in {found.directory}; this command creates a second one."
-        f" For the first:  stratoswarm down,  then each command {way_to(found)}"
+        f"this machine already has a cluster, in {found.directory}; this command creates a second one."
+        f" To use the existing cluster, run  stratoswarm down,  then run each command {way_to(found)}"
     )
 
 
@@ -120,4 +129,6 @@ def of_caller(user: str | None) -> str:
     place = Environment(has_data=False, in_container=False, is_root=False, home=home, state_home=None)
     directory = default_data_dir(_PROGRAM, place)
     has_cluster = os.path.exists(f"{directory}/{DATABASE}")  # noqa: PTH110
-    return f"the same command without sudo, as there is a cluster in {directory}" if has_cluster else ""
+    return (
+        f"run the same command without sudo, because there is a cluster in {directory}" if has_cluster else ""
+    )

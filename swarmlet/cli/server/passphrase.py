@@ -45,7 +45,7 @@ def _read(path: str, render: Renderer) -> bytes:
     if verdict.refused:
         raise _refused(path, "can be written by other users, so it is not safe to use", f"chmod 600 {path}")
     if len(line) > _MOST:
-        raise _refused(path, f"holds no passphrase: its first line has over {_MOST} bytes", _HINT)
+        raise _refused(path, f"is invalid: its first line is longer than {_MOST} bytes", _HINT)
     if verdict.warning:
         render.warn(f"the passphrase file {path} {verdict.warning}")
     return line
@@ -63,12 +63,12 @@ def _ask(*, twice: bool) -> bytes:
         os.close(os.open("/dev/tty", os.O_RDWR | os.O_CLOEXEC))
     except OSError:
         raise usage_error(
-            "the command needs a passphrase and has no terminal to ask for one", _HINT
+            "the command needs a passphrase, but there is no terminal to prompt for one", _HINT
         ) from None
     try:
         typed = getpass.getpass("passphrase of the backup: ")
         if twice and typed and getpass.getpass("the same passphrase again: ") != typed:
-            raise usage_error("the two passphrases differ", "run the same command again")
+            raise usage_error("the two passphrases do not match", "run the same command again")
     except EOFError:
         return b""
     return _normalized(typed)

@@ -42,34 +42,38 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
     state = summary_of(Path(directory))
     _refuse_needless(directory)
     render.say(
-        f"this machine has the cluster {state.cluster} as it was at {instant(state.recorded_ms)}, with"
-        f" {state.record} records"
+        f"this machine has the data of the cluster {state.cluster} as of {instant(state.recorded_ms)},"
+        f" with {state.record} records"
     )
     if state.outranked_by is not None:
         later = state.outranked_by
         render.say(
-            f"- the cluster was restored on {later.machine} at {instant(later.at_ms)}: stop the coordinator"
-            " there first; what that one has recorded since is lost"
+            f"- the cluster was restored on {later.machine} at {instant(later.at_ms)}:"
+            " stop the coordinator on that machine first; all changes made since that restore will be lost"
         )
     if state.others:
         names = ", ".join(state.others)
         render.say(
-            f"- if any of the coordinators {names} still exist, run this command there too: continue on the"
-            " machine with the most records"
+            f"- if any of the coordinators {names} still exist, run this command on them too,"
+            " and continue on the machine with the most records"
         )
-        render.say(f"- never start {names} again: nodes refuse them from now on; delete their cluster data")
+        render.say(
+            f"- never start {names} again: nodes will refuse them from now on; delete their cluster data"
+        )
     _confirm(args.confirm, state.cluster, render)
     try:
         go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{coordinator_paths.NODE}"))
     except SwarmletError as failure:
         if failure.code != Code.ALREADY_RUNNING:
             raise
-        detail = "the coordinator of this machine still runs"
+        detail = "the coordinator on this machine is still running"
         hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then run the same command again"
         raise usage_error(detail, hint) from None
-    render.out(f"{state.cluster} has one coordinator, this one")
+    render.out(f"this machine is now the only coordinator of {state.cluster}")
     first = "stratoswarm down, " if Record(directory).keeper() else ""  # up  may still run the node
-    render.say(f"next: {first}stratoswarm up, then  stratoswarm cluster members add  for others")
+    render.say(
+        f"next: {first}stratoswarm up,  then add other coordinators with  stratoswarm cluster members add"
+    )
     return Exit.DONE
 
 
@@ -97,9 +101,11 @@ def _confirm(typed: str | None, cluster: str, render: Renderer) -> None:
     if typed is None:
         if not sys.stdin.isatty():
             raise usage_error(
-                "the recovery needs your confirmation, and there is no terminal to ask in",
+                "the recovery needs your confirmation, but there is no terminal to prompt in",
                 f"--confirm {cluster}",
             )
-        typed = render.ask(f"to continue alone from there, type the cluster's name ({cluster}): ").strip()
+        typed = render.ask(
+            f"to make this machine the only coordinator, type the cluster's name ({cluster}): "
+        ).strip()
     if typed != cluster:
         raise usage_error(f"the cluster is called {cluster}", "type its name to continue")

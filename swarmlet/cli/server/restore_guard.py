@@ -27,7 +27,9 @@ def refuse_living(render: Renderer, manifest: Manifest, pin: bytes) -> None:
     refusal = error(Code.RESTORE_BESIDE_LIVING, address=address)
     if sys.stderr.isatty():
         raise refusal
-    render.warn(f"{refusal.what}: stop it before you start this one, or restore with --trial")
+    render.warn(
+        f"{refusal.what}: stop the running cluster before you start the restored one, or restore with --trial"
+    )
 
 
 async def _answering_address(addresses: Iterable[str], pin: bytes, cluster_id: str) -> str | None:

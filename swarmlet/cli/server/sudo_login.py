@@ -60,7 +60,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, api: Api) -> str:
         raise error(
             Code.COORDINATOR_NOT_RUNNING,
             path=f"{_LOOPBACK}:{API_PORT}",
-            detail="another program has that port",
+            detail="another program is using that port",
         )
     port = parse_address(cluster.api[0]).port if cluster.api else API_PORT
     # A certificate of the owner's is not for loopback.
@@ -89,7 +89,7 @@ def log_in(user: pwd.struct_passwd, cluster: ClusterView, api: Api) -> str:
         when = "" if context_files.chosen() == name else f" after  stratoswarm context use {name}"
     return (
         f"{user.pw_name} is logged in as {person}, so the next commands need no sudo{when};"
-        f"  to end that:  sudo stratoswarm users rm {person}"
+        f"  to revoke that access:  sudo stratoswarm users rm {person}"
     )
 
 

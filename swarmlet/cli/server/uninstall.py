@@ -28,14 +28,14 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
         SwarmletError: ``SWL-400`` its coordinator still runs, ``SWL-335``, ``SWL-337``.
     """
     if pid := installed.holder(CLUSTER, directory):
-        detail = f"the coordinator of {directory} runs (process {pid}), and  up  did not start it"
-        raise usage_error(detail, "stop it where it was started, then run the same command again")
+        detail = f"the coordinator of {directory} is running (process {pid}), and was not started with  up"
+        raise usage_error(detail, "stop that process, then run the same command again")
     removed = []
     if manager is not None:
         manager.uninstall()
         installed.take_back(directory)
         log_out(render)
-        removed.append(f"the service of {manager.name}")
+        removed.append(f"the {manager.name} service")
     others = [
         one for one in installed.find(CLUSTER) if not _is_same(one.directory, directory) and _is_used(one)
     ]
@@ -50,15 +50,20 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
     os.sync()
     render.say(f"removed {', '.join(removed)}" if removed else "nothing was removed")
     if users:
-        render.say(f"kept the program, which is still needed for what runs in {' and in '.join(users)}")
+        render.say(
+            f"kept the program, which is still used by the node or cluster in {' and in '.join(users)}"
+        )
     elif installation.launcher() is None:
-        render.say(f"pip installed the program; to remove it:  {uninstall_command()}")
+        render.say(f"the program was installed with pip; to remove it:  {uninstall_command()}")
     if os.geteuid() and managers.installed(CLUSTER, None) is not None:
-        render.say("root has a cluster as a service; to uninstall that one, run the same command with sudo")
+        render.say(
+            "root also has a cluster installed as a service;"
+            " to uninstall that cluster, run the same command with sudo"
+        )
     if installed.has_data(CLUSTER, directory):
         command = sudo(os.geteuid()) + deletion(directory)
         render.say(
-            f"the cluster's keys and data stay in {directory}; to delete all of it permanently:  {command}"
+            f"the cluster's keys and data are kept in {directory}; to delete them permanently:  {command}"
         )
 
 

@@ -95,14 +95,14 @@ class Child:
         if self.given_up:
             return False
         if code in FINAL:
-            render.warn(f"the {self.plan.name} exited with code {code} and does not restart")
+            render.warn(f"the {self.plan.name} exited with code {code} and will not be restarted")
             return False
         if not self.due:
             steady = time.monotonic() - self.began > _STEADY_S
             self.deaths = 1 if steady else self.deaths + 1
             pause = _PAUSES_S[min(self.deaths, len(_PAUSES_S)) - 1]
             self.due = time.monotonic() + pause
-            render.warn(f"the {self.plan.name} exited with code {code}; it starts again in {pause:g} s")
+            render.warn(f"the {self.plan.name} exited with code {code}; restarting it in {pause:g} s")
         elif time.monotonic() >= self.due:
             self.due = 0.0
             self._start()

@@ -104,7 +104,7 @@ class Record:
         keeper = next((entry for entry in entries if entry.name == _KEEPER and entry.alive), None)
         if keeper is None:
             if not self.end_leftovers():
-                raise error(Code.COORDINATOR_NOT_RUNNING, path=self.path, detail="nothing is up")
+                raise error(Code.COORDINATOR_NOT_RUNNING, path=self.path, detail="no cluster is running")
             return
         _signal(keeper, signal.SIGTERM)
         most_s = (len(entries) - 1) * STOP_TIMEOUT_S + 2

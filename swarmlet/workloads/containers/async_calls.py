@@ -50,4 +50,6 @@ def decoded(text: bytes) -> Any:
     try:
         return msgspec.json.decode(text) if text.strip() else None
     except (msgspec.DecodeError, UnicodeDecodeError) as failure:
-        raise error(Code.ENGINE_REFUSED, detail=f"its answer cannot be read: {failure}") from failure
+        raise error(
+            Code.ENGINE_REFUSED, detail=f"the engine's response cannot be read: {failure}"
+        ) from failure

@@ -93,9 +93,11 @@ def handshake(path: str) -> tuple[str, EngineFeatures]:
     except (SwarmletError, GoneError) as failure:
         detail = failure.fields["detail"] if isinstance(failure, SwarmletError) else str(failure)
         raise error(
-            Code.ENGINE_MISSING, detail=f"what listens on {path} is not a container engine: {detail}"
+            Code.ENGINE_MISSING, detail=f"the program listening on {path} is not a container engine: {detail}"
         ) from failure
-    raise error(Code.ENGINE_MISSING, detail=f"its API {api} is older than {api_text(OLDEST_API)}")
+    raise error(
+        Code.ENGINE_MISSING, detail=f"the engine's API version {api} is older than {api_text(OLDEST_API)}"
+    )
 
 
 def _greeting(calls: Calls) -> tuple[str, bool]:
@@ -115,5 +117,5 @@ def _greeting(calls: Calls) -> tuple[str, bool]:
 
 def _object(calls: Calls, target: str) -> dict[str, Any]:
     if not isinstance(answer := calls.json(target), dict):
-        raise error(Code.ENGINE_REFUSED, detail=f"its answer to {target} cannot be read")
+        raise error(Code.ENGINE_REFUSED, detail=f"the engine's response to {target} cannot be read")
     return answer

@@ -48,5 +48,5 @@ class Inside:
             ) from failure
         state = await self._engine.command_state(self._last)
         if state is None:
-            return Exit(code=255, detail="its container ended")
+            return Exit(code=255, detail="the container exited")
         return from_shell_code(int(state.get("ExitCode") or 0), out_of_memory=False)

@@ -116,11 +116,13 @@ class ContainerDriver:
             command = f"stratoswarm nodes grant {self._node.name} --allow root"
             raise error(
                 Code.ENGINE_REFUSED,
-                detail=f"it asks to run as root, which this node does not allow: {command}",
+                detail="the workload is set to run as root, which this node does not allow;"
+                f" to allow it: {command}",
             )
         if job.assignment.spec.isolation is Isolation.STRICT and (missing := features.loose(facts)):
             raise error(
-                Code.ENGINE_REFUSED, detail=f"isolation is strict, and this engine does not limit {missing}"
+                Code.ENGINE_REFUSED,
+                detail=f"the workload has isolation: strict, but this engine cannot limit {missing}",
             )
         unreachable = features.out_of_reach(job.assignment.spec, facts)
         if unreachable is not None:
@@ -253,7 +255,7 @@ class ContainerDriver:
         if not assignment.file_capabilities or self._allows_root(assignment.spec, facts):
             return ()
         command = f"stratoswarm nodes grant {self._node.name} --allow root"
-        return (f"programs such as ping get no raw sockets until an administrator runs  {command}",)
+        return (f"programs such as ping cannot use raw sockets until an administrator runs  {command}",)
 
     async def _begin(self, run: ContainerRun, assignment: Assignment, buffer: LogBuffer) -> None:
         """Start a created container, whose output goes to ``buffer``."""
@@ -312,7 +314,10 @@ class ContainerDriver:
         container_id = await self.networks.container_of(spec.app, other, replica)
         if container_id is None:
             raise NotYetError(
-                error(Code.ENGINE_REFUSED, detail=f"it uses the network of {other}, which does not run now")
+                error(
+                    Code.ENGINE_REFUSED,
+                    detail=f"the workload uses the network of {other}, which is not running",
+                )
             )
         if spec.sidecar_of and self._engine.podman:  # Docker shares the host name by itself
             body["HostConfig"]["UTSMode"] = f"container:{container_id}"
@@ -325,7 +330,9 @@ class ContainerDriver:
         if image is None:
             raise NotYetError(
                 error(
-                    Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="the container was removed meanwhile"
+                    Code.IMAGE_NOT_FOUND,
+                    image=spec.image or "",
+                    detail="the image was removed while the container was being created",
                 )
             )
         if self._filling is not None:

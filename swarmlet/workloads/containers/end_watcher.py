@@ -79,7 +79,7 @@ class EndWatcher:
             async with asyncio.timeout(WATCH_S):
                 await self._link.up.wait()
         except TimeoutError as failure:
-            raise error(Code.ENGINE_MISSING, detail="it does not report its events") from failure
+            raise error(Code.ENGINE_MISSING, detail="the engine's event stream did not open") from failure
 
     async def _watch_events(self) -> None:
         filters = {
@@ -157,12 +157,12 @@ class EndWatcher:
         if run.ended.done():
             return True
         if state is None:
-            run.ended.set_result(_interrupted("its container was removed by someone else"))
+            run.ended.set_result(_interrupted("the container was removed outside Swarmlet"))
         elif exit_states.has_ended(state):
             outcome = exit_states.read_exit(state, podman=self._engine.podman)
             run.ended.set_result(outcome._replace(unseen=unseen))
         elif run.unsure and state.get("Status") == "created":
-            run.ended.set_result(_interrupted("the container engine went away before it started"))
+            run.ended.set_result(_interrupted("the container engine stopped before the container started"))
         return True
 
 

@@ -66,8 +66,8 @@ _STARTS, _START_S = 40, 300
 _T = TypeVar("_T")
 
 _NOT_FORWARDED = (
-    "its engine runs without root, and leads only to ports that were published when the container began:"
-    " publish this one, then restart the workload"
+    "the container engine is rootless, and can reach only ports that were published when the container"
+    " started: publish this port, then restart the workload"
 )
 
 
@@ -194,7 +194,7 @@ class Engine:
         await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:
-            raise error(Code.ENGINE_MISSING, detail=f"it ended before {name} was here")
+            raise error(Code.ENGINE_MISSING, detail=f"the engine stopped before it finished pulling {name}")
         return image
 
     async def tag(self, image: str, name: str) -> None:
@@ -214,7 +214,11 @@ class Engine:
         try:
             created = await self.ask(f"/containers/create?name={quote(name)}", "POST", body)
         except GoneError as missing:
-            failure = error(Code.IMAGE_NOT_FOUND, image=str(body["Image"]), detail="it was removed meanwhile")
+            failure = error(
+                Code.IMAGE_NOT_FOUND,
+                image=str(body["Image"]),
+                detail="the image was removed while the container was being created",
+            )
             raise NotYetError(failure) from missing
         return str(created["Id"]), tuple(str(warning) for warning in created.get("Warnings") or ())
 
@@ -370,7 +374,7 @@ class Engine:
         it.
         """
         if self._where == "off":
-            raise error(Code.ENGINE_MISSING, detail="it is turned off here (SWARM_DOCKER_HOST=off)")
+            raise error(Code.ENGINE_MISSING, detail="containers are turned off (SWARM_DOCKER_HOST=off)")
         named = (self._where.removeprefix("unix://"),)
         candidates = (
             (self._path,) if self._path else usual_sockets(os.getuid()) if self._where == "auto" else named
@@ -382,7 +386,7 @@ class Engine:
             except FileNotFoundError:
                 continue
             except PermissionError:
-                why = f"this user may not use {path}"
+                why = f"the agent's user has no permission to use {path}"
                 continue
             self._version, facts = await self._in_thread(partial(handshake, path))
             self._path, self._facts, self._is_open = path, facts, True
@@ -419,7 +423,9 @@ class Engine:
             async with asyncio.timeout(CALL_S + 5.0):
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError as failure:
-            raise error(Code.ENGINE_MISSING, detail=f"it did not answer within {CALL_S:.0f} s") from failure
+            raise error(
+                Code.ENGINE_MISSING, detail=f"the engine did not respond within {CALL_S:.0f} s"
+            ) from failure
 
 
 async def _unless_gone(call: Awaitable[_T]) -> _T | None:

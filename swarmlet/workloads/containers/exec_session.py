@@ -110,7 +110,7 @@ class ContainerExecSession(Attached):
         while True:
             state = await self._engine.command_state(self._number)
             if state is None:
-                return Exit(detail="its container ended")
+                return Exit(detail="the container exited")
             if not state.get("Running"):
                 return from_shell_code(int(state.get("ExitCode") or 0), out_of_memory=False)
             if self._writer.is_closing():

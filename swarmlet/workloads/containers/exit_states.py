@@ -14,8 +14,8 @@ from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.resources.grants import HostPath
 
 #: The message about a program that the kernel cannot run.
-UNKNOWN_FORM = "it is neither a program for this processor nor a script that begins with #!"
-_DENIED = "permission denied: it is a directory, or lacks  chmod +x"
+UNKNOWN_FORM = "the file is neither a binary for this architecture nor a script that starts with #!"
+_DENIED = "permission denied: the path is a directory, or needs  chmod +x"
 #: Exit codes behind which a program may never have run: from inits (126, 127) and from runtimes (1).
 UNSTARTED_CODES = frozenset({1, 126, 127})
 
@@ -37,8 +37,8 @@ _BROKEN = re.compile(
 )
 
 _READ_ONLY = (
-    "with a read-only file system, a container may write to /tmp, /run, its image's volumes and directories"
-    " that the image leaves empty"
+    "with a read-only file system, a container can write only to /tmp, /run,"
+    " the image's volumes and directories that are empty in the image"
 )
 #: Messages of programs that lack a right in a container, with the explanation. A path beside the message is
 #: shown too.
@@ -133,7 +133,7 @@ def why_unstarted(words: str, program: Program) -> SwarmletError | None:
 def why_broken(words: str, node: str) -> SwarmletError | None:
     """Return the error for an engine that fails by its own network or disk, so that another node may do."""
     return (
-        error(Code.SPAWN_FAILED, node=node, detail=f"its engine says: {words}")
+        error(Code.SPAWN_FAILED, node=node, detail=f"the container engine reported: {words}")
         if _BROKEN.search(words)
         else None
     )
@@ -196,11 +196,13 @@ def needs_root(output: bytes) -> bool:
 
 def hint(output: bytes, program: Program | None = None) -> Hint:
     """Return which right or library a failed program lacked in its container, by its last lines of output."""
-    if (lacks := what_lacks(output, "its image")).text:
+    if (lacks := what_lacks(output, "the image")).text:
         return lacks
     if program is not None and program.lacks_root and needs_root(output):
         command = f"stratoswarm nodes grant {program.node} --allow root"
-        return Hint(f"its image expects to begin as root, which this node does not allow: {command}")
+        return Hint(
+            f"the image expects to start as root, which this node does not allow; to allow it: {command}"
+        )
     for line in reversed(output.decode(errors="replace").splitlines()[-LAST_LINES:]):
         for pattern, why in _WANTED:
             if match := pattern.search(line):

@@ -105,7 +105,10 @@ def out_of_reach(spec: WorkloadSpec, facts: EngineFeatures) -> str | None:
         return None
     if facts.bridge and not any(check.tcp for check in at_ports):  # a forwarder accepts any connection
         return None
-    return "its health is asked at a port, and this engine's containers cannot be reached; ask by a command"
+    return (
+        "the health check uses a port, but the agent cannot reach this engine's containers;"
+        " use a command as the health check"
+    )
 
 
 def lacks_init(refusal: str) -> bool:
@@ -140,9 +143,13 @@ def note(requested: Resources, facts: EngineFeatures, warnings: Sequence[str] = 
     if requested.memory_mb is not None and not facts.memory:
         missing.append("memory")
     if requested.cpu is not None and not facts.cpu:
-        missing.append("processor")
+        missing.append("CPU")
     limits = f"the {' and '.join(missing)} limit is not enforced by this engine" if missing else ""
-    init = f"it runs without an init and may not heed a stop: {facts.lack}" if facts.lack else ""
+    init = (
+        f"the container runs without an init process and may ignore stop signals: {facts.lack}"
+        if facts.lack
+        else ""
+    )
     texts = (" ".join(warning.split()).rstrip(".") for warning in warnings)
     return "; ".join(filter(None, (limits, init, *texts)))
 
@@ -165,10 +172,13 @@ def missed_volumes(declared: Sequence[str], own: Sequence[str], mounted: Sequenc
     if not unkept or not stray:
         return ""
     places = ", ".join(unkept)
-    return f"its image keeps data in {places}, which ends with the replica; its volume is at {stray[0]}"
+    return (
+        f"its image keeps data in {places}, and that data is lost when the replica is removed,"
+        f" because the volume is mounted at {stray[0]} instead"
+    )
 
 
 def loose(facts: EngineFeatures) -> str:
     """Return which limits of ``isolation: strict`` an engine does not support; empty when it supports all."""
-    limits = {"memory": facts.memory, "processor": facts.cpu, "processes": facts.pids}
+    limits = {"memory": facts.memory, "CPU": facts.cpu, "processes": facts.pids}
     return ", ".join(name for name, is_limited in limits.items() if not is_limited)

@@ -69,7 +69,7 @@ def request(cards: Sequence[Card], ways: Ways, node: str) -> dict[str, Any]:
         SwarmletError: ``SWL-560``: the engine would ignore the request.
     """
     if ways.podman and ways.version < _PODMAN:
-        detail = "Podman gives containers no GPUs when a program asks for them, before its version 5.4"
+        detail = "Podman 5.4 or newer is needed to request GPUs through its API"
         raise error(Code.GPU_UNAVAILABLE, node=node, detail=detail)
     is_named = any(name.startswith(_KIND) for name in ways.described)
     is_likely = ways.reads and not ways.runtime and ways.version < _TELLS

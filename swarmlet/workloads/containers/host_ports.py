@@ -27,5 +27,5 @@ def _taken(spec: WorkloadSpec, engine: str) -> list[str]:
     with contextlib.suppress(SwarmletError):
         if listens_here(engine):  # else the agent sees other ports than the device's
             holders = {port.host: holder_of(port.host, udp=port.is_udp) for port in spec.ports if port.host}
-            return [f"port {port} is taken{holder}" for port, holder in holders.items() if holder]
+            return [f"port {port} is in use{holder}" for port, holder in holders.items() if holder]
     return []

@@ -32,7 +32,7 @@ _OPTIONS: Final = {
     "com.docker.network.bridge.name": BRIDGE,
     "com.docker.network.bridge.enable_icc": "false",
 }
-_ELSEWHERE: Final = "its agent is not in the engine's network"
+_ELSEWHERE: Final = "the agent is not in the container engine's network namespace"
 #: The flags of a listening socket in /proc/net/unix.
 _LISTENS: Final = "00010000"
 
@@ -55,7 +55,7 @@ class StrictNetworks:
         """
         if not can_bar():
             raise _refused(
-                "its agent may not keep containers from the credentials of clouds (root and CAP_NET_ADMIN)"
+                "the agent cannot block access to cloud metadata services (that needs root and CAP_NET_ADMIN)"
             )
         async with self._turn:
             yield await (self._of_podman() if self._engine.podman else self._of_docker())
@@ -71,7 +71,7 @@ class StrictNetworks:
     async def _of_podman(self) -> str:
         """Return a network without a container. Its rules apply once Podman has made its bridge."""
         if not (await self._engine.connect()).reached:
-            raise _refused("containers of a rootless engine are in a network of their own")
+            raise _refused("a rootless engine runs containers in a separate network namespace")
         if not await asyncio.to_thread(listens_here, self._engine.place("")[0]):
             raise _refused(_ELSEWHERE)
         for number in itertools.count():
@@ -94,7 +94,7 @@ class StrictNetworks:
                 raise
             if not await self._exists(name):
                 raise _refused(
-                    f"the engine makes no network for it ({refusal.fields['detail']})"
+                    f"the engine failed to create the isolated network ({refusal.fields['detail']})"
                 ) from refusal
 
     async def _exists(self, name: str) -> bool:
@@ -125,7 +125,7 @@ def _bar(bridge: str, ways: Iterable[tuple[str, str]] = ()) -> None:
         for source, subnet in ways:
             bar_subnet(source, subnet)
     except OSError as refusal:
-        raise _refused(f"the kernel refuses the routing rule that it needs ({refusal.strerror})") from refusal
+        raise _refused(f"the kernel refused the required routing rule ({refusal.strerror})") from refusal
 
 
 def listens_here(path: str) -> bool:
@@ -143,5 +143,6 @@ def listens_here(path: str) -> bool:
 
 def _refused(lacks: str) -> SwarmletError:
     return error(
-        Code.ENGINE_REFUSED, detail=f"isolation is strict, and {lacks}; with  network: none  it runs here"
+        Code.ENGINE_REFUSED,
+        detail=f"isolation is strict, but {lacks}; with  network: none  the workload can run on this node",
     )

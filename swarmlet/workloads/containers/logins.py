@@ -94,7 +94,7 @@ def _from_helper(name: str, server: str) -> dict[str, str]:
             [program, "get"], input=server.encode(), capture_output=True, timeout=_HELPER_S, check=False
         )
     except subprocess.TimeoutExpired:
-        raise OSError(f"{program} did not answer within {_HELPER_S} s") from None
+        raise OSError(f"{program} did not respond within {_HELPER_S} s") from None
     if done.returncode:
         if b"credentials not found" in done.stdout:  # the protocol's answer for an unknown registry
             return {}

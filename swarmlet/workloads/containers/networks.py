@@ -47,7 +47,8 @@ _RECENT: Final = 48
 _TRIES: Final = 8
 _NO_RANGE: Final = re.compile("address pool|free subnet")
 _NO_RANGE_LEFT: Final = (
-    "its other networks use up all addresses; on the node  docker network prune  frees some, then restart it"
+    "the engine's other networks use up all address ranges;"
+    " to free some, run  docker network prune  on the node, then restart the workload"
 )
 _MTU: Final = "com.docker.network.driver.mtu"
 
@@ -96,7 +97,7 @@ class ApplicationNetworks:
             if not (await self._engine.connect()).bridge:
                 raise error(
                     Code.ENGINE_REFUSED,
-                    detail=f"the application {app} needs a network, and this engine has none",
+                    detail=f"the app {app} needs a network, but this engine has no bridge networking",
                 )
             try:
                 async with self._making:

@@ -22,7 +22,7 @@ from swarmlet.workloads.exit_reasons import Exit, shell_code
 
 #: Seconds for which a created container waits for its client.
 ATTACH_S: Final = 60.0
-_ABANDONED: Final = "it never started, as no client was attached"
+_ABANDONED: Final = "the command never started, because no client attached to it"
 
 
 def attachable(body: dict[str, Any], *, terminal: bool) -> dict[str, Any]:
@@ -58,7 +58,7 @@ class OneOffRun(ContainerRun):
             raise error(Code.ENGINE_REFUSED, detail="another client has already attached to this command")
         self._has_client, path = True, f"/containers/{self.container_id}"
         with contextlib.ExitStack() as undo:
-            undo.callback(self._give_up, "it could not be started")
+            undo.callback(self._give_up, "the command could not be started")
             reader, writer = await connect(self._engine, f"{path}/attach?stream=1&stdin=1&stdout=1&stderr=1")
             undo.callback(writer.close)
             await self._start()

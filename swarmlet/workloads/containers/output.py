@@ -26,7 +26,7 @@ AGAIN_S = 5.0
 #: Seconds after a stream's end within which a container's own end is usually reported.
 SETTLE_S = 1.0
 
-AWAY = "the container engine is away; what is written meanwhile follows when it is back"
+AWAY = "the container engine is unavailable; missing log lines will appear when it is back"
 
 
 class Link:

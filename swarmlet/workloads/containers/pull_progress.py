@@ -77,11 +77,11 @@ async def watch_pull(stream: Open, name: str, progress: dict[str, tuple[int, int
                     last_lines[layer] = line
                     patience.reschedule(loop.time() + SILENCE_S)
     except TimeoutError as silence:
-        detail = f"its registry has sent nothing for {SILENCE_S / 60:.0f} minutes"
+        detail = f"the registry has sent no data for {SILENCE_S / 60:.0f} minutes"
         raise NotYetError(error(Code.IMAGE_NOT_FOUND, image=name, detail=detail)) from silence
     except ValueError as failure:  # the line is too long
         raise error(
-            Code.IMAGE_NOT_FOUND, image=name, detail="the engine's answer cannot be read"
+            Code.IMAGE_NOT_FOUND, image=name, detail="the engine's response cannot be read"
         ) from failure
     except EngineStreamError as failure:
         if failure.status:
@@ -101,7 +101,9 @@ def error_of(step: dict[str, Any]) -> str:
 
 def _failure(name: str, message: str) -> Exception:
     if _UNPACKING.search(message):
-        detail = "the engine cannot unpack a layer; zstd needs Docker 23, or pack the image with gzip"
+        detail = (
+            "the engine cannot unpack a layer; zstd needs Docker 23 or newer, or compress the image with gzip"
+        )
         return error(Code.IMAGE_NOT_FOUND, image=name, detail=f"{detail} ({words(message)})")
     failure = error(Code.IMAGE_NOT_FOUND, image=name, detail=words(_STATUS.sub("", message)))
     return NotYetError(failure) if may_pass(message) else failure

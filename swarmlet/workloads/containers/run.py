@@ -177,7 +177,9 @@ class ContainerRun:
             await self._engine.ask(f"/containers/{self.container_id}/pause", "POST")
         except (SwarmletError, GoneError) as failure:
             why = failure.fields.get("detail") if isinstance(failure, SwarmletError) else failure
-            detail = f"{self._program.node} cannot pause a container ({why}); stop it for the backup"
+            detail = (
+                f"{self._program.node} cannot pause a container ({why}); stop the workload for the backup"
+            )
             raise error(Code.TRANSFER_FAILED, detail=detail) from failure
 
     async def resume(self) -> None:

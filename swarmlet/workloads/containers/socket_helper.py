@@ -56,7 +56,9 @@ def reason_of(failure: BaseException) -> str:
     """Return one of :data:`FAILURES` as a part of a sentence."""
     if isinstance(failure, SwarmletError):
         return str(failure.fields.get("detail") or failure.what)
-    return str(getattr(failure, "strerror", None) or failure) or "its socket helper does not answer"
+    return (
+        str(getattr(failure, "strerror", None) or failure) or "the network helper container is not responding"
+    )
 
 
 class SocketHelper:
@@ -125,7 +127,7 @@ class SocketHelper:
             _close(self._spare.pop())
         while self._answers:
             if not (answer := self._answers.pop()).done():
-                answer.set_exception(OSError(errno.EPIPE, "its socket helper has ended"))
+                answer.set_exception(OSError(errno.EPIPE, "the network helper container has exited"))
 
     def _receive(self) -> None:
         while self._receive_one() and self._answers:
@@ -270,7 +272,7 @@ class SocketHelpers:
         """Return the name of the helper's image, which is imported if the engine lacks it."""
         program = _native.socket_helper()
         if not program:
-            raise error(Code.ENGINE_REFUSED, detail="this agent has no socket helper for its architecture")
+            raise error(Code.ENGINE_REFUSED, detail="this agent has no network helper for its architecture")
         name = _IMAGE + sha256_hex(program)[:12]
         member = tarfile.TarInfo("socket-helper")
         member.mode, member.size = 0o555, len(program)

@@ -46,7 +46,7 @@ async def check_listening(path: str) -> None:
     except (FileNotFoundError, PermissionError):
         raise
     except ConnectionRefusedError as failure:
-        raise error(Code.ENGINE_MISSING, detail=f"nothing listens on {path}") from failure
+        raise error(Code.ENGINE_MISSING, detail=f"nothing is listening on {path}") from failure
     except OSError as failure:
         raise error(Code.ENGINE_MISSING, detail=f"{path}: {failure.strerror or failure}") from failure
 
@@ -148,7 +148,7 @@ async def _send(writer: asyncio.StreamWriter, request: bytes, feed: Feed | None 
 async def _read_head(reader: asyncio.StreamReader) -> None:
     status = status_of(await reader.readuntil(END_OF_HEAD))
     if status is None:
-        raise EngineStreamError("it does not speak as an engine does")
+        raise EngineStreamError("the response is not from a container engine")
     if is_refusal(status):
         raise EngineStreamError(f"{status} {message_of(await reader.read(4096))}", status)
 

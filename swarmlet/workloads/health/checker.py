@@ -95,18 +95,18 @@ async def check_once(run: Run, check: HealthCheck) -> rules.Problem | None:
         else:
             problem = await _answer(run, check, port)
     except TimeoutError:
-        problem = f"did not answer within {check.timeout_s:g} s"
+        problem = f"did not respond within {check.timeout_s:g} s"
     except SwarmletError as failure:
         if failure.code == _ENGINE_UNAVAILABLE:
             return None
-        problem = f"could not be asked: {failure}"
+        problem = f"could not be checked: {failure}"
     except OSError as failure:
         why = os.strerror(failure.errno).lower() if failure.errno else str(failure)
         problem = rules.unreached(check, port, why)
     except Exception as fault:
         # A fault of the agent must not end the checks of a replica.
         logger.exception("a health check failed", extra={"port": port})
-        problem = f"could not be asked: {type(fault).__name__}"
+        problem = f"could not be checked: {type(fault).__name__}"
     if problem and run.paused_until >= began:
         return None
     return rules.Problem(problem and f"{rules.asked(check, port)} {problem}", output)
@@ -121,10 +121,10 @@ async def _result(run: Run, check: HealthCheck) -> rules.Problem:
 
 async def _answer(run: Run, check: HealthCheck, port: int | None) -> str:
     if port is None:
-        return "cannot be asked: it has no port"
+        return "cannot be checked: the workload has no port"
     address = await run.address(port)
     if address is None:
-        return "cannot be asked: it has no network"
+        return "cannot be checked: the workload has no network"
     writer: asyncio.StreamWriter | None = None
     try:
         async with asyncio.timeout(check.timeout_s):

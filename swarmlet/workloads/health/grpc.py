@@ -16,12 +16,12 @@ _HEAD, _PREFIX = 9, 5
 #: The most bytes that are read of an answer.
 MOST_BYTES: Final = 64 * 1024
 _STATUS: Final = {
-    0: "answered UNKNOWN, or does not know that name",
+    0: "returned UNKNOWN, or the server has no service with that name",
     1: "",
-    2: "answered NOT_SERVING",
-    3: "answered SERVICE_UNKNOWN",
+    2: "returned NOT_SERVING",
+    3: "returned SERVICE_UNKNOWN",
 }
-_NO_GRPC: Final = "did not answer in gRPC without TLS"
+_NO_GRPC: Final = "did not get a plaintext gRPC response"
 
 
 def request(service: str, authority: str) -> bytes:
@@ -80,7 +80,7 @@ class Answer:
                 elif int.from_bytes(frame[5:_HEAD]) == 1:
                     self._read(kind, flags, frame[_HEAD:])
         if self.problem is None and not part:
-            self.problem = "closed the connection without an answer" if self._used else _NO_GRPC
+            self.problem = "closed the connection without a response" if self._used else _NO_GRPC
         return reply
 
     def _read(self, kind: int, flags: int, payload: bytes) -> None:
@@ -95,7 +95,7 @@ class Answer:
 def _judged(message: bytes) -> str:
     """Return the problem by the whole body of an answer; the status is the first field of its message."""
     if not message:
-        return "was refused: the server has no health service, or does not know that name"
+        return "was refused: the server has no health service, or no service with that name"
     prefix, fields = message[:_PREFIX], message[_PREFIX:]
     if prefix != len(fields).to_bytes(_PREFIX):
         return _NO_GRPC

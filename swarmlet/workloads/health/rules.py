@@ -96,7 +96,11 @@ def asked(check: HealthCheck, port: int | None) -> str:
 def unreached(check: HealthCheck, port: int | None, why: str) -> str:
     """Return the problem of a check that could not connect."""
     only_connects = check.http is None and not check.grpc
-    return f"took no connection ({why})" if only_connects else f"found nobody at port {port} ({why})"
+    return (
+        f"did not accept the connection ({why})"
+        if only_connects
+        else f"could not connect to port {port} ({why})"
+    )
 
 
 def http_request(path: str, host: str, port: int) -> bytes:
@@ -110,8 +114,8 @@ def http_wrong(first_line: bytes) -> str:
     """Return the problem of an answer by its first line; empty with a status of 200 to 399."""
     match = _STATUS.fullmatch(first_line)
     if match is None:
-        return "did not answer in HTTP" if first_line else "closed the connection without an answer"
-    return "" if 200 <= int(match[1]) < 400 else f"answered {int(match[1])}"
+        return "did not return an HTTP response" if first_line else "closed the connection without a response"
+    return "" if 200 <= int(match[1]) < 400 else f"returned status {int(match[1])}"
 
 
 def command_wrong(outcome: Exit, output: bytes, *, is_cut: bool = False) -> Problem:

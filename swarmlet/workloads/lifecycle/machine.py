@@ -370,7 +370,7 @@ def _exited(replica: Replica, event: ev.Exited, now: Now) -> Step:
         if replica.ending is None:
             return transitions.wait(replica, now, LAPSED)
         if replica.phase is Phase.KILLING:
-            why = f"{replica.ending.reason}; it did not end in time and was killed"
+            why = f"{replica.ending.reason}; the replica did not exit in time and was killed"
             replica = replace(replica, ending=replace(replica.ending, reason=why))
         return transitions.end_as_asked(replica, now, event.exit)
     cause = replica.failing_cause if replica.failing else cause_of_exit(event.exit)

@@ -114,7 +114,7 @@ def _missing(name: str, condition: Condition, replicas: Sequence[Replica]) -> Ho
     """Return what a workload has not reached yet."""
     waiting = Cause(CauseKind.WAITING, fields={"name": name})
     if not replicas:
-        return Hold(f"waits for {name}, which is not here yet", waiting)
+        return Hold(f"waits for {name}, which is not on this node yet", waiting)
     if condition is Condition.SUCCEEDED:
         is_met, goal = (
             all(item.state is AssignmentState.SUCCEEDED for item in replicas),

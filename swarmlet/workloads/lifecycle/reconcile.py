@@ -21,12 +21,12 @@ from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import OCCUPYING, Key, Phase, Replica
 from swarmlet.workloads.limits import Limits, files_refusal, refusal, waits_for
 
-DROPPED = "stopped because the cluster no longer wants it on this node"
-STOPPED = "stopped as asked"
-SUPERSEDED = "stopped because a newer assignment of this replica took its place"
-WAITS_LEASE = "waits for the cluster: it may only run while this node is in contact with it"
-WAITS_PREDECESSOR = "waits for the earlier assignment of this replica to end"
-WAITS_GPUS = "waits until it is known which GPUs the containers have that run here already"
+DROPPED = "stopped because the cluster removed it from this node"
+STOPPED = "stopped on request"
+SUPERSEDED = "stopped because a newer instance of this replica replaced it"
+WAITS_LEASE = "waits for the cluster: this workload may run only while its node is connected"
+WAITS_PREDECESSOR = "waits for the previous instance of this replica to exit"
+WAITS_GPUS = "waits until the agent has checked which GPUs the running containers use"
 
 #: Most epochs stored of replicas that are gone; the oldest are removed first.
 FENCES_KEPT = 1024
@@ -84,7 +84,7 @@ def reconcile(
             continue
         newest = fences.get(lane(assignment), -1)
         if not desired.full and assignment.epoch < newest:
-            takes.append(Ignore(key, f"epoch {assignment.epoch} is older than {newest}"))
+            takes.append(Ignore(key, f"its revision (epoch) {assignment.epoch} is older than {newest}"))
             continue
         rivals = lanes.get(_lane(assignment), ())
         older = (key for key in rivals if key.epoch < assignment.epoch)
@@ -146,7 +146,7 @@ def _update(replica: Replica, assignment: Assignment) -> Iterator[Order]:
     # An epoch fixes its spec. Running something else under it would break every fence. A stop counts all the
     # same: the journal of an older agent lacks the fields that it did not know.
     if spec != assignment.spec and not assignment.stop:
-        yield Ignore(replica.key, "its spec changed without a new epoch")
+        yield Ignore(replica.key, "its specification changed without a new revision (epoch)")
         return
     if assignment.order and assignment.order != replica.assignment.order:
         yield Send(replica.key, ev.Reordered(assignment.order))

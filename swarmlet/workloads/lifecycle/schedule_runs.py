@@ -31,7 +31,9 @@ _REASON = 100
 IDLE: frozenset[Phase] = frozenset({Phase.WAITING, Phase.PREPARING, Phase.BACKING_OFF, Phase.RESTING})
 
 CUT_OFF = Ending(
-    AssignmentState.FAILED, "it ended with its agent, and nobody saw how", Cause(CauseKind.INTERRUPTED)
+    AssignmentState.FAILED,
+    "the run was interrupted when the agent stopped; its exit status is unknown",
+    Cause(CauseKind.INTERRUPTED),
 )
 
 
@@ -48,7 +50,7 @@ def start_due(replica: Replica, now: Now) -> Step:
         ready = replace(replica, phase=Phase.WAITING, rota=replace(rota, seen=due, due=due))
         return ready, ()
     resting = replace(replica, phase=Phase.RESTING, rota=replace(rota, seen=seen, due=0))
-    when = "no run follows" if following is None else f"next run {run_name(following)}"
+    when = "no further runs are scheduled" if following is None else f"next run {run_name(following)}"
     reason = f"{when}; {rota.last}" if rota.last else when
     after, actions = observed(
         resting, now, AssignmentState.PREPARING, reason, exit_code=replica.exit_code if rota.last else None
@@ -79,15 +81,17 @@ def over(replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = 
     """Continue after a run that is not tried again."""
     schedule, rota, why = _schedule(replica), replica.rota, without_output(ending.reason, ending.cause)
     success = ending.state is AssignmentState.SUCCEEDED
-    last = f"the last {'succeeded' if success else f'failed: {why}'}"
+    last = f"the last run {'succeeded' if success else f'failed: {why}'}"
     runs = (*rota.runs, Ran(rota.due, now.ms, why[:_REASON], exit_code, failed=not success))
     skipped = None
     # A run that ended with its agent blocked no other run: a run that was missed since is made up for.
     if schedule.overlap is Overlap.SKIP and ending.cause is not CUT_OFF.cause:
         skipped = last_run(schedule, rota.seen, now.ms // 1000)
     if skipped is not None:
-        last = f"{last}; that of {run_name(skipped)} was left out, as it still ran"
-        runs = (*runs, Ran(skipped, now.ms, "left out, as the one before still ran"))
+        last = (
+            f"{last}; the run of {run_name(skipped)} was skipped, because the previous run had not finished"
+        )
+        runs = (*runs, Ran(skipped, now.ms, "skipped, because the previous run had not finished"))
     idle = replace(
         counted(replica),
         phase=Phase.RESTING,

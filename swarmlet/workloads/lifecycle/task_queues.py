@@ -14,7 +14,9 @@ from swarmlet.workloads.lifecycle.replica import Key
 
 #: Seconds that a task waits for its turn before it goes back to the cluster.
 PATIENCE_S = 2.0
-GIVEN_BACK = "it had not begun, and went back to the cluster because the tasks before it took long"
+GIVEN_BACK = (
+    "returned to the cluster's queue without starting, because earlier tasks on this node took too long"
+)
 
 _Start = TypeVar("_Start")
 

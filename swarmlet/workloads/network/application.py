@@ -133,7 +133,7 @@ class ApplicationAddresses:
             await self._configure(await self._running_helper(), filter(None, services.values()))
             self._prepared = services
             lacking = sorted(services.keys() - self.addresses.keys())
-            self.trouble = f"its network has no address left for {lacking[0]}" if lacking else ""
+            self.trouble = f"the app's network has no IP address left for {lacking[0]}" if lacking else ""
         await self._listen()
 
     @property

@@ -27,7 +27,9 @@ from swarmlet.workloads.network.table import is_own
 from swarmlet.workloads.streams.stream_router import connected
 
 _BRIDGED: Final = "the agent's own container needs  --network host"
-_EARLY: Final = "it began before it had names, and finds them after  stratoswarm restart"
+_EARLY: Final = (
+    "the container started before service names were set up; to fix that, run  stratoswarm restart"
+)
 
 
 class ContainerAddresses:
@@ -142,7 +144,7 @@ class ContainerAddresses:
         """Yield sentences about what a container lacks."""
         view = self.view(run)
         if view.visitors_trouble:
-            yield f"it sees all visitors under one address: {view.visitors_trouble}"
+            yield f"all clients appear to the container under one IP address: {view.visitors_trouble}"
         if member is None:
             return
         routes = self._parts.table.routes_of(member)
@@ -156,13 +158,16 @@ class ContainerAddresses:
         if declared and view.sockets is not None:
             with contextlib.suppress(OSError):
                 for port in sorted(view.sockets.listening_on_loopback() & declared):
-                    yield f"it listens at port {port} on 127.0.0.1 alone, where nobody comes: use 0.0.0.0"
+                    yield (
+                        f"the container listens on port {port} only at 127.0.0.1,"
+                        " which other services cannot reach: listen on 0.0.0.0"
+                    )
         for route in (route for route in routes if self._parts.external.is_unknown(route.external)):
-            yield f"{route.names[0]} is not found: this node finds no IPv4 address of {route.external}"
+            yield f"{route.names[0]} cannot be resolved: this node finds no IPv4 address for {route.external}"
         if why := self._why_nameless(member, view):
-            yield f"it finds no names of other nodes and apps: {why}"
+            yield f"the container cannot resolve the names of services on other nodes or in other apps: {why}"
         if view.trouble and member.serves:
-            yield f"only the ports that it declares have its name: {view.trouble}"
+            yield f"only the container's declared ports are reachable by its name: {view.trouble}"
 
     def lack_of_names(self, member: Member, spec: WorkloadSpec, run: Run) -> Names | None:
         """Return why a container does not find names for which it needs this agent, if it does not."""

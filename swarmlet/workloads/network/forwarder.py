@@ -139,7 +139,7 @@ class Forwarder:
         try:
             await in_rounds(attempts)
         except (OSError, NativeError) as failure:  # a timeout too
-            logger.debug("a connection was not passed on", extra={"why": str(failure)})
+            logger.debug("failed to forward a connection", extra={"why": str(failure)})
         finally:
             if client.fileno() >= 0:  # nobody has taken it
                 reset(client)

@@ -340,10 +340,16 @@ class NodeNetwork:
         if not (assignment.spec.kind.needs_engine or assignment.spec.proxy):
             yield from self._processes.problems(member, assignment.assignment_id)
         if member.app in self._open_ports.lacking:
-            yield f"some ports of others refuse it: the node passes on at most {self._open_ports.limit} ports"
+            yield (
+                "some ports of other services are unreachable:"
+                f" the node forwards at most {self._open_ports.limit} ports"
+            )
         for route in self.table.routes_of(member):
             if self.forwarder.is_full(route.service):
-                yield f"{route.names[0]} has its share of the node's connections, and refuses more"
+                yield (
+                    f"{route.names[0]} has reached its connection limit on this node,"
+                    " and refuses new connections"
+                )
         if self.forwarder.direct is not None:
             yield from self.forwarder.direct.problems()
 

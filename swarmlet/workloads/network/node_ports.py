@@ -54,9 +54,12 @@ class NodePorts:
         """Yield a sentence for each port of a workload that takes no connections."""
         for row, why in sorted(self._states.items(), key=lambda state: state[0].port.publish or 0):
             if row.workload_id == workload_id and why:
-                yield f"port {row.port.publish} is {why}; that of the coordinator is not affected"
+                yield f"port {row.port.publish} is {why}; the same port on the coordinator is not affected"
             elif row.workload_id == workload_id and self._forwarder.is_full(row.port.publish or 0):
-                yield f"port {row.port.publish} has its share of the node's connections, and refuses more"
+                yield (
+                    f"port {row.port.publish} has reached its connection limit on this node,"
+                    " and refuses new connections"
+                )
 
     async def _serve(self, row: NodePort) -> None:
         number, port = row.port.publish or 0, row.port
@@ -101,8 +104,11 @@ class NodePorts:
 
 def _why_closed(row: NodePort, failure: OSError) -> str:
     if failure.errno == errno.EADDRINUSE:
-        return "taken" + holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
+        return "in use" + holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
     if failure.errno == errno.EACCES:
         setting = f"net.ipv4.ip_unprivileged_port_start={row.port.publish}"
-        return f"closed to the agent's user, until  sysctl {setting}  or  swarmlet join --at-boot  as root"
+        return (
+            "not allowed for the agent's user;"
+            f" to allow it, run  sysctl {setting}  or  swarmlet join --at-boot  as root"
+        )
     return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"

@@ -24,8 +24,9 @@ from swarmlet.workloads.resources.grants import Grant
 
 _LOOPBACK: Final = "127.0.0.1"
 _CLOSED_AT_ONCE: Final = (
-    "connections that a program closes at once are dropped with their data: the node cannot tell whose they"
-    " were. Let the program wait for an answer, or shut down its side and wait for the end"
+    "connections that a program closes immediately are dropped with their data,"
+    " because the node cannot tell which program opened them. Make the program wait for a response,"
+    " or shut down its sending side and wait for the other side to close"
 )
 
 
@@ -139,7 +140,10 @@ class ProcessAddresses:
         known = self._callers[assignment_id].names if assignment_id in self._callers else frozenset()
         others = (route for route in self._table.routes_of(member) if not is_own(route, member.workload_id))
         if missing := sorted({name for route in others for name in route.names} - known):
-            yield f"it began before there was ${variable_of(missing[0])}, and gets that at its next start"
+            yield (
+                f"the process started before ${variable_of(missing[0])} existed,"
+                " and gets that variable at its next start"
+            )
         if member.app in self._with_drops:
             yield _CLOSED_AT_ONCE
 

@@ -147,7 +147,7 @@ class Committer:
             failure = caught
         except Exception as fault:
             # Threads or memory may be exhausted: that passes, and every workload here depends on this task.
-            logger.exception("the journal could not be written")
+            logger.exception("failed to save the list of workloads (the journal)")
             failure = error(Code.INTERNAL, detail=f"{type(fault).__name__}: {fault}")
         self.trouble = failure
         if failure is not None:
@@ -171,7 +171,7 @@ class Committer:
             try:
                 entry.release()
             except Exception:
-                logger.exception("an action after the journal's write failed for %s", entry.key)
+                logger.exception("an action failed for %s after the list of workloads was saved", entry.key)
 
     def _try_again(self) -> None:
         if self._retry is not None:

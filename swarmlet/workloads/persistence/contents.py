@@ -123,7 +123,7 @@ class Contents:
                     yield data
                 elif is_whole:
                     raise error(
-                        Code.CONTENT_MISSING, digest=digest[:12], detail="it is shorter than it should be"
+                        Code.CONTENT_MISSING, digest=digest[:12], detail="the file is shorter than expected"
                     )
                 else:
                     await asyncio.wait([getting], timeout=_LOOK_S)
@@ -135,8 +135,8 @@ class Contents:
         for file in files:
             if file.digest in self._wanted:
                 received = self._held(file.digest)
-                name = "its program" if file.path == "." else file.path.rpartition("/")[2]
-                return f"{received / 1e6:.0f} of {file.size / 1e6:.0f} MB of {name} are here"
+                name = "the program" if file.path == "." else file.path.rpartition("/")[2]
+                return f"downloaded {received / 1e6:.0f} of {file.size / 1e6:.0f} MB of {name}"
         return ""
 
     async def fit(self, limit: int) -> int:
@@ -187,7 +187,7 @@ class Contents:
             raise error(
                 Code.CONTENT_MISSING,
                 digest=target.digest[:12],
-                detail="the node no longer expects this part of it",
+                detail="the node no longer expects this part of the file",
             )
         part, attempt = self._directory / f"{target.digest}{_PART}", wanted.attempt
         try:
@@ -250,7 +250,9 @@ class Contents:
                 return
             wanted.damaged += 1
             if wanted.damaged >= _DAMAGED_MOST:
-                failure = error(Code.CONTENT_MISSING, digest=digest[:12], detail="it came damaged each time")
+                failure = error(
+                    Code.CONTENT_MISSING, digest=digest[:12], detail="the file was damaged on every download"
+                )
         except OSError as fault:
             failure = _disk(fault, self._directory)
         if failure is not None:

@@ -67,8 +67,8 @@ class Room:
             lent = int(self._limits.storage_gb * 1e9)
             excess = self._beside() + self._outputs() + used(directory) + missing - lent
             if excess > 0 and self._free(directory, excess, needed) < excess:
-                beside = f"other files here take {(lent - missing + excess) / 1e6:.1f} MB"
-                wanted = f"its files need {missing / 1e6:.1f} MB more while {beside}"
+                beside = f"other files on the node use {(lent - missing + excess) / 1e6:.1f} MB"
+                wanted = f"the workload's files need {missing / 1e6:.1f} MB more while {beside}"
                 raise error(Code.OVER_LIMIT, wanted=wanted, limit=f"{lent / 1e6:g} MB", key=STORAGE_KEY)
 
     def fit(self, directory: Path, limit: int, needed: Collection[str]) -> int:

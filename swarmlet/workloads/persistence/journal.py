@@ -109,7 +109,7 @@ class Journal:
             plain = self._decrypted(payload)
             state = _decoder.decode(plain)
             if state.version != VERSION:
-                raise msgspec.ValidationError(f"version {state.version} is not known here")
+                raise msgspec.ValidationError(f"format version {state.version} is not supported")
         except (msgspec.MsgspecError, UnicodeDecodeError, _native.NativeError) as failure:
             self._set_aside()
             return JournalState(), error(Code.JOURNAL_DAMAGED, detail=str(failure.args[-1]))

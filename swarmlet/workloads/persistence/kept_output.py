@@ -197,7 +197,7 @@ class KeptOutput:
                 (self._directory / name).unlink(missing_ok=True)
                 total -= cost
         except OSError as failure:
-            logger.debug("the output of ended work was not kept", extra={"why": failure.strerror})
+            logger.debug("failed to save the logs of finished workloads", extra={"why": failure.strerror})
             if failure.errno == errno.ENOSPC:
                 self._remove()
 

@@ -112,7 +112,9 @@ class ProcessDriver:
             try:
                 await asyncio.to_thread(bar, FIRST_UID, UIDS)
             except OSError as failure:
-                logger.warning("workloads can reach the metadata service of a cloud: %s", failure.strerror)
+                logger.warning(
+                    "failed to block workloads from the cloud metadata service: %s", failure.strerror
+                )
 
     async def prepare(self, job: Job) -> None:
         """Check for free space, and create the private directory if it needs content before the start."""
@@ -214,7 +216,10 @@ class ProcessDriver:
         try:
             await self._starters.do(granted_links.furnish, directory, grant.places, self.uids.get(name))
         except granted_links.OccupiedError as occupied:
-            why = f"its own directory has something else at {occupied}, where it is to find a volume"
+            why = (
+                f"cannot mount a volume at {occupied}:"
+                " the workload's directory already has something else at that path"
+            )
             raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=why) from None
         except OSError as failure:
             raise error(
@@ -395,12 +400,17 @@ def unenforced(requested: Resources, applied: dict[str, str], *, of_devices: boo
     if requested.memory_mb is not None and applied.get("memory", "unenforced") == "unenforced":
         missing.append("memory")
     if requested.cpu is not None and applied.get("cpu", "unenforced") == "unenforced":
-        missing.append("processor")
+        missing.append("CPU")
     notes = [f"the {' and '.join(missing)} limit is not enforced by this kernel"] if missing else []
     if applied.get("engine") == "unenforced":
-        notes.append("nothing keeps it from this machine's container engine, which the agent may use")
+        notes.append(
+            "the workload is not isolated from this machine's container engine, which the agent has access to"
+        )
     if of_devices and applied.get("files") == "unenforced":
-        notes.append("nothing keeps it from other devices of the same groups: this kernel has no Landlock")
+        notes.append(
+            "the workload can also access other devices of the same groups,"
+            " because this kernel has no Landlock"
+        )
     return "; ".join(notes)
 
 
@@ -408,5 +418,5 @@ def _bad_command(command: tuple[str, ...]) -> str | None:
     if not command or not command[0]:
         return "there is no command to run"
     if any("\0" in word for word in command):
-        return "the command holds a NUL character"
+        return "the command contains a NUL character"
     return None

@@ -51,7 +51,7 @@ def unpack(archive: Path, file: File, folder: Path, give: Callable[[Path], None]
         elif member.info.islnk():
             source = folder / member.info.linkname
             if not source.is_file():
-                raise refused(file, f"{member.path[:80]} is a link to a file that it lacks")
+                raise refused(file, f"{member.path[:80]} is a link to a file that is not in the archive")
             if source != target:
                 target.unlink(missing_ok=True)
                 os.link(source, target, follow_symlinks=False)
@@ -137,7 +137,7 @@ def place(files: Mapping[File, Path], directory: Path, uid: int | None) -> None:
     outside = link(links, directory, give)
     if outside is not None:
         archive = next(item for item in files if item.unpack)
-        raise refused(archive, f"the link {Path(outside).name} leads outside its folder")
+        raise refused(archive, f"the link {Path(outside).name} points outside the folder")
     sync_tree(directory)
 
 

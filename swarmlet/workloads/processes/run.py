@@ -34,7 +34,7 @@ _TERMINALS = "/dev/pts"
 
 #: Processes and threads that a workload may have.
 MOST_PROCESSES = 256
-TOO_MANY = f"it wanted more than the {MOST_PROCESSES} processes and threads that a workload may have"
+TOO_MANY = f"the workload reached the limit of {MOST_PROCESSES} processes and threads"
 
 #: Explains why a process may have failed; reads the disk.
 FindHint = Callable[[], str]
@@ -214,7 +214,7 @@ class ProcessRun:
         for pipe in self._pipes:
             pipe.finish()
         code, signal = status
-        detail = "it ended and nobody saw how" if code is None and signal is None else ""
+        detail = "the process exited with an unknown status" if code is None and signal is None else ""
         out_of_memory = self.process.out_of_memory if self._limited else bool(self.process.out_of_memory)
         outcome = Exit(code, signal, out_of_memory, detail)
         if self.process.out_of_processes:

@@ -41,14 +41,16 @@ def unpack(wheel: Path, name: str, directory: Path) -> None:
                 if place is not None:
                     _write(archive, entry, directory / place)
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError, RuntimeError) as fault:
-        raise error(Code.WHEEL_DAMAGED, name=name, detail=str(fault) or "it is damaged") from None
+        raise error(Code.WHEEL_DAMAGED, name=name, detail=str(fault) or "the wheel is damaged") from None
 
 
 def _check_size(entries: list[zipfile.ZipInfo], packed: int) -> None:
     """Raise ``ValueError`` for a wheel that would fill the disk; no entry is read beyond its stated size."""
     unpacked = sum(entry.file_size for entry in entries)
     if unpacked > max(ALWAYS_BYTES, MOST_GROWTH * packed):
-        raise ValueError(f"it would grow to {unpacked} bytes, more than {MOST_GROWTH} times its size")
+        raise ValueError(
+            f"the wheel would unpack to {unpacked} bytes, more than {MOST_GROWTH} times its size"
+        )
 
 
 def place_of(name: str) -> str | None:
@@ -61,7 +63,7 @@ def place_of(name: str) -> str | None:
     if parts[-1] == "":
         return None
     if {"", ".", ".."} & {*parts} or "\0" in name:
-        raise ValueError(f"{name[:80]} would lie outside its directory")
+        raise ValueError(f"{name[:80]} would be extracted outside the directory")
     if parts[0].endswith(".data"):
         return posixpath.join(*parts[2:]) if len(parts) > 2 and parts[1] in _BESIDE else None
     return name

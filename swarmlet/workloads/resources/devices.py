@@ -16,7 +16,9 @@ from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.resources.grants import Device, Grant
 
-_NOT_LENT = Found((), "its owner does not share it", "add it to SWARM_DEVICES and restart the agent")
+_NOT_LENT = Found(
+    (), "the node's owner does not share this device", "add the device to SWARM_DEVICES and restart the agent"
+)
 #: Seconds between two checks of the files behind a running replica's devices.
 LOOK_S = 3.0
 #: The label that tells the next agent which files a container got.
@@ -57,7 +59,7 @@ class DeviceProvider:
             await asyncio.sleep(LOOK_S)
             for name, files in (await asyncio.to_thread(self._files, spec)).items():
                 if granted[name] - files and (new := files - granted[name]):
-                    return f"its device {name} was plugged in again, as {min(new)[0]}"
+                    return f"the device {name} was plugged in again, as {min(new)[0]}"
 
     def _files(self, spec: WorkloadSpec) -> _Files:
         files: _Files = {}

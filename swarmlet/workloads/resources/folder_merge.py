@@ -231,9 +231,12 @@ def warning_of(note: Note, volume: Volume) -> str:
         return ""
     names = few([repr(path[-80:].decode(errors="replace"))[1:-1] for path in note.conflicts], _NAMED)
     rest = (
-        ", and no other change arrives there, since these may be parts of a database" if note.is_held else ""
+        ", and no other deployed changes are applied to this folder,"
+        " because those files may be part of a database"
+        if note.is_held
+        else ""
     )
     return (
-        f"{volume.path} {FILE_KEPT}: it keeps {names} as the program has left it{rest}. Only if that may be"
-        f" destroyed:  stratoswarm deploy --overwrite {volume.name}  (with your other arguments)"
+        f"{volume.path} {FILE_KEPT}: the program's own changes to {names} are kept{rest}. To discard them:"
+        f"  stratoswarm deploy --overwrite {volume.name}  (with your other arguments)"
     )

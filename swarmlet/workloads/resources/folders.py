@@ -38,11 +38,11 @@ class FolderProvider:
         if not wanted.source:
             host_path = (job.assignment.host_paths or {}).get(wanted.name, "")
             return await asyncio.to_thread(self.place, wanted, host_path)
-        why = "this node mounts nothing in place"
+        why = "this node does not support in-place mounts"
         if self.why_unmounted is None or (
             why := await self.why_unmounted(wanted.source, job.assignment.assignment_id)
         ):
-            hint = "look at that path, then run  stratoswarm deploy --in-place  in its project"
+            hint = "check that path, then run  stratoswarm deploy --in-place  in the project's folder"
             raise error(
                 Code.DEVICE_MISSING, device=wanted.source, node=self._node.name, detail=why, hint=hint
             )
@@ -55,12 +55,16 @@ class FolderProvider:
         """
         folder = next((one for one in self._sharing().folders if one.name == wanted.name), None)
         if folder is None:
-            found = FoundFolder("it is not shared", share_command(f"{wanted.name}={host_path or '/PATH'}"))
+            found = FoundFolder(
+                "the host folder is not shared", share_command(f"{wanted.name}={host_path or '/PATH'}")
+            )
         elif host_path and folder.path != host_path:
             fix = f"run  {share_command(host_path)}  and then deploy the app again"
-            found = FoundFolder(f"it is {folder.path} now, and the app uses {host_path}", fix)
+            found = FoundFolder(
+                f"the host folder now points to {folder.path}, but the app uses {host_path}", fix
+            )
         elif folder.read_only and not wanted.read_only:
-            found = FoundFolder("it is shared read-only", share_command(folder.path))
+            found = FoundFolder("the host folder is shared read-only", share_command(folder.path))
         else:
             found = find_folder(folder, self._data_dir, remember=True)
         if folder is None or found.trouble:

@@ -35,8 +35,8 @@ _NEEDED: Final[Mapping[str, tuple[str, ...]]] = {
     AMD: ("/dev/kfd",),
     TEGRA: ("/dev/nvmap",),
 }
-_MAKE: Final = "which  nvidia-modprobe -c 0 -u  makes; an agent in a container needs  --gpus all  for it"
-_START: Final = "which its driver makes; an agent in a container needs  --device  for it"
+_MAKE: Final = "which  nvidia-modprobe -c 0 -u  creates; an agent in a container needs  --gpus all"
+_START: Final = "which the GPU's driver creates; for an agent in a container, pass it with  --device"
 #: Makers whose cards a container gets from its engine.
 _BY_ENGINE: Final = frozenset({NVIDIA, TEGRA})
 
@@ -76,7 +76,8 @@ class Gpus:
             for device in devices:
                 if not os.access(device.path, os.R_OK | os.W_OK):
                     raise self._refused(
-                        f"the agent's user may not use {device.path}, and is not in its group"
+                        f"the agent's user has no permission to use {device.path},"
+                        " and is not in that file's group"
                     )
         return Grant(env=_told(chosen, cards), devices=devices)
 
@@ -138,7 +139,9 @@ class Gpus:
         if status.st_mode & 0o006 == 0o006:
             return Device(path)
         if status.st_gid == 0:  # root's group may open far more than a card
-            raise self._refused(f"only root may use {path}; a rule of udev gives it a group of its own")
+            raise self._refused(
+                f"only root can use {path}; add a udev rule that assigns it to a separate group"
+            )
         return Device(path, status.st_gid)
 
 
@@ -165,7 +168,7 @@ def choose(
     }
     free = [card for card in cards if card.name not in in_use]
     if len(free) < count:
-        raise TooFewError(f"{count} asked, and {len(free)} of {len(cards)} free")
+        raise TooFewError(f"{count} requested, but {len(free)} of {len(cards)} are free")
     for maker in dict.fromkeys(card.maker for card in free):
         same_maker = [card for card in free if card.maker == maker]
         if len(same_maker) >= count:

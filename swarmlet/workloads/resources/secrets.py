@@ -53,7 +53,7 @@ _REGULAR_USERS = range(1000, 60_001)
 #: Seconds between two checks that the files of a replica's secrets are still there.
 LOOK_S = 5.0
 _KEEP = "to keep them:  sudo loginctl enable-linger"
-LOST = f"its secrets were removed from memory, as at a logout; {_KEEP} USER"
+LOST = f"the workload's secrets were removed from memory, which happens at a logout; {_KEEP} USER"
 
 
 class Secrets:
@@ -158,7 +158,7 @@ class Secrets:
         inner.chmod(0o755)
         for secret, value in sealed.items():
             if not is_safe_name(secret.name):
-                why, hint = "it cannot be the name of a file", "set it under another name"
+                why, hint = "the secret's name is not a valid file name", "set the secret under another name"
                 raise self._refusal(secret.name, why, hint)
             for file, name in secret_files_of(job.assignment.spec).items():
                 if name == secret.name:
@@ -192,13 +192,14 @@ class Secrets:
             size += len(value)
             variables[variable] = text = value.decode(errors="replace")
             faults = {
-                "it holds a NUL byte": "\0" in text,
-                "it is no text in UTF-8": text.encode() != value,
-                "with it, secrets in variables are larger than 1 MiB": size > MOST_VARIABLE_BYTES,
+                "the secret contains a NUL byte": "\0" in text,
+                "the secret is not UTF-8 text": text.encode() != value,
+                "the secret brings the total size of secrets in variables above 1 MiB": size
+                > MOST_VARIABLE_BYTES,
             }
             for why in filter(faults.get, faults):
-                detail = f"{why}, so it cannot be the variable {variable}"
-                raise self._refusal(name, detail, f"give it as a file:  secrets: [{name}]")
+                detail = f"{why}, so it cannot be used as the variable {variable}"
+                raise self._refusal(name, detail, f"mount the secret as a file:  secrets: [{name}]")
         return variables
 
     def _login(self, job: Job, secret: Secret, value: bytes) -> str:
@@ -206,7 +207,7 @@ class Secrets:
         user, colon, password = line.partition(":")
         if not colon:
             hint = f"stratoswarm secret set {secret.name}"
-            raise self._refusal(secret.name, "it has to be  USER:PASSWORD", hint)
+            raise self._refusal(secret.name, "the value must have the form  USER:PASSWORD", hint)
         host = secret.name.removeprefix(REGISTRY)
         credentials = {"username": user, "password": password, "serveraddress": host}
         return base64.urlsafe_b64encode(msgspec.json.encode(credentials)).decode()
@@ -245,12 +246,17 @@ class Secrets:
                     home.chmod(0o711)
                     return home
         names = ", ".join(secret.name for secret in job.assignment.spec.secrets)
-        raise self._homeless(names, "neither /run nor /dev/shm is a tmpfs with room that the agent may use")
+        raise self._homeless(
+            names, "neither /run nor /dev/shm is a tmpfs with free space that the agent can write to"
+        )
 
     def _homeless(self, names: str, why: str) -> SwarmletError:
         """Return the error of secrets without a place in memory: a fault of this node, not of the work."""
-        hint = f"on the node make room there, or mount one:  mount -t tmpfs tmpfs {_SHARED}"
-        detail = f"secrets ({names}) are opened in memory alone, and {why}"
+        hint = (
+            "on the node, free some space in /run or /dev/shm, or mount a tmpfs:"
+            f"  mount -t tmpfs tmpfs {_SHARED}"
+        )
+        detail = f"secrets ({names}) are decrypted only in memory, and {why}"
         return error(Code.SPAWN_FAILED, node=self._node.name, detail=detail, instead=hint)
 
     def _directories(self) -> list[tuple[str, Path]]:

@@ -125,9 +125,12 @@ def warning_of(state: FileState, spec: WorkloadSpec, path: str, volume: str) -> 
     stop = f"stratoswarm stop --app {spec.app}" if spec.app else f"stratoswarm stop {spec.name}"
     if state is FileState.WRITTEN:
         return (
-            f"{path} {FILE_KEPT}: it keeps what the program has written. Only if that may be destroyed:"
+            f"{path} {FILE_KEPT}: the program's own changes to the file are kept. To discard them:"
             f"  {stop}  and  stratoswarm volume rm {volume}  and deploy again"
         )
     if state is FileState.BUSY:
-        return f"{path} {FILE_KEPT}: other containers run with it. To replace it:  {stop}  and deploy again"
+        return (
+            f"{path} {FILE_KEPT}: other running containers use the file. To replace it:"
+            f"  {stop}  and deploy again"
+        )
     return ""

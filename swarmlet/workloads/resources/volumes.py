@@ -168,7 +168,7 @@ class Volumes:
     @functools.cached_property
     def _engine(self) -> EngineVolumes:
         if self._make_engine is None:
-            raise error(Code.ENGINE_MISSING, detail="there is none here")
+            raise error(Code.ENGINE_MISSING, detail="none was found")
         return self._make_engine()
 
     # ---- as a provider (granting.py)
@@ -388,7 +388,7 @@ class Volumes:
         await asyncio.to_thread(self._notes.forget, key)
         if not await asyncio.to_thread(_native.remove_tree, str(self._place(key))):
             raise error(
-                Code.DATA_DIR_UNWRITABLE, path=str(self._place(key)), detail="not all of it could be removed"
+                Code.DATA_DIR_UNWRITABLE, path=str(self._place(key)), detail="some files could not be removed"
             )
         for entries in (self._known, self._sizes, self._in_engine):
             entries.pop(key, None)
@@ -571,7 +571,7 @@ class Volumes:
 
 
 def _lost(key: Key) -> NotYetError:
-    name, last = f"{key[0]}/{key[2]}", "it was there at an earlier start"
+    name, last = f"{key[0]}/{key[2]}", "the volume existed at an earlier start"
     return NotYetError(error(Code.VOLUME_LOST, volume=name, node="this node", last=last))
 
 

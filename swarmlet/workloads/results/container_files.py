@@ -31,7 +31,7 @@ _SILENT_S: Final = 120
 #: Most links on the way to one output, as in Linux.
 _MOST_LINKS: Final = 40
 _STAT_HEADER: Final = b"x-docker-container-path-stat"
-_MOUNTED: Final = "the node has mounted it into the container"
+_MOUNTED: Final = "the path is a mount, not part of the container's own files"
 
 
 class _Stat(msgspec.Struct, frozen=True, rename="camel"):
@@ -62,7 +62,7 @@ class ContainerFiles:
                     with self._archive("GET", path) as (_, body, _):
                         self._unpack(tree, place_of(output), path, body)
                 except tarfile.TarError as failure:
-                    raise NotKeptError(f"the container engine did not send all of it ({failure})") from None
+                    raise NotKeptError(f"the container engine sent incomplete data ({failure})") from None
 
     def _resolved(self, path: str) -> str:
         """Return a path without links; raise if it is not among the container's own files."""
@@ -77,7 +77,7 @@ class ContainerFiles:
             if target == candidate:
                 resolved = candidate
             elif (links := links + 1) > _MOST_LINKS or target == "/":
-                raise NotKeptError("its links lead to no file or folder of the task")
+                raise NotKeptError("the path is a link that does not point to a file or folder of the task")
             else:
                 resolved, names = "/", [*target.split("/")[1:], *names]
         return resolved
@@ -108,10 +108,16 @@ class ContainerFiles:
                 yield answer
         except GoneError:
             in_memory = any(is_in(path, folder) for folder in self._in_memory)
-            why = "it lay in memory, and ended with the container" if in_memory else NEVER_WRITTEN
+            why = (
+                "the path was on a tmpfs, which was removed with the container"
+                if in_memory
+                else NEVER_WRITTEN
+            )
             raise NotKeptError(why) from None
         except SwarmletError as failure:
-            raise NotKeptError(f"the container engine cannot read it: {failure.fields['detail']}") from None
+            raise NotKeptError(
+                f"the container engine cannot read the path: {failure.fields['detail']}"
+            ) from None
 
 
 def _link_target(headers: Mapping[bytes, bytes]) -> str:
@@ -122,7 +128,7 @@ def _link_target(headers: Mapping[bytes, bytes]) -> str:
         )  # Podman has the alphabet of URLs
         return decoding.from_json(binascii.a2b_base64(text), _Stat).link_target
     except (KeyError, ValueError, msgspec.MsgspecError):
-        raise NotKeptError("the container engine does not say what kind of file it is") from None
+        raise NotKeptError("the container engine does not report the file's type") from None
 
 
 def _below_first(name: str) -> str:

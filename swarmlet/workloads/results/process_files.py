@@ -23,7 +23,7 @@ def collect(tree: Tree, directory: Path, outputs: Iterable[str]) -> None:
         with tree.output(place):
             path = Path(os.path.realpath(directory / place.lstrip("/")))
             if directory not in path.parents:
-                raise NotKeptError("a link leads out of the task's directory")
+                raise NotKeptError("a link points outside the task's directory")
             try:
                 _add_output(tree, place, directory, path.relative_to(directory).parts)
             except (FileNotFoundError, NotADirectoryError):
@@ -56,7 +56,7 @@ def _add(tree: Tree, place: str, folder: int, name: str, uid: int) -> None:
             return
         status = os.fstat(entry)
         if status.st_uid != uid:
-            tree.leave_out(place, "it belongs to another user than the task's")
+            tree.leave_out(place, "the file is not owned by the task's user")
         elif stat.S_ISREG(status.st_mode):
             tree.add_open(place, entry)
         else:

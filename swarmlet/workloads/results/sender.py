@@ -77,7 +77,9 @@ def _open(results: Results, target: OutputsTarget) -> Iterator[bytes]:
         faults = [f"{other[1:]}: {why}" for other, why in about.faults.items() if is_in(other, shown)]
         return _parts(path, faults)
     reasons = (why for other, why in about.faults.items() if is_in(shown, other) or is_in(other, shown))
-    detail = next(reasons, NEVER_WRITTEN if path.is_relative_to(root) else "a link leads out of the outputs")
+    detail = next(
+        reasons, NEVER_WRITTEN if path.is_relative_to(root) else "a link points outside the outputs"
+    )
     hint = f"stratoswarm logs {target.workload}"
     raise error(Code.OUTPUT_NOT_KEPT, workload=target.workload, path=target.path, detail=detail, hint=hint)
 
@@ -91,9 +93,9 @@ def _parts(path: Path, faults: list[str]) -> Iterator[bytes]:
         path.lstat()  # a folder that was evicted meanwhile may have seemed empty
         yield exec_frames.packed(Part.OUTPUT, bytes(2 * tarfile.BLOCKSIZE))
     except FileNotFoundError:
-        faults = ["the node removed the outputs meanwhile"]
+        faults = ["the node removed the outputs during the copy"]
     except OSError as failure:
-        faults = [f"the node cannot read them: {reason_of(failure)}"]
+        faults = [f"the node cannot read the outputs: {reason_of(failure)}"]
     for fault in faults:
         yield exec_frames.packed(Part.ERRORS, fault.replace("\n", "?").encode() + b"\n")
     yield exec_frames.packed_exit(int(bool(faults)))
@@ -117,7 +119,7 @@ def _archive(path: Path, name: str) -> Iterator[bytes]:
         with path.open("rb", buffering=0) as file:
             while left:
                 if not (piece := file.read(min(left, exec_frames.MOST))):
-                    raise OSError("a file became shorter")
+                    raise OSError("a file became shorter during the copy")
                 left -= len(piece)
                 yield piece
         yield bytes(-member.size % tarfile.BLOCKSIZE)

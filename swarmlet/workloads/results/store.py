@@ -134,12 +134,13 @@ class Results:
             return self._directory / assignment_id / _FILES, about
         if about is None:
             detail = (
-                f"{self._node.name} has none: they have expired, or the program never ran to its end there"
+                f"{self._node.name} has no outputs of this task:"
+                " they have expired, or the task never finished on that node"
             )
-            hint = f"stratoswarm inspect {workload}  shows how it ended"
+            hint = f"to see the task's result, run: stratoswarm inspect {workload}"
         else:
-            detail = f"{self._node.name} evicted them, because newer work needed the room"
-            hint = "run the task again, and fetch them sooner or give the node more storage"
+            detail = f"{self._node.name} deleted the outputs, because newer workloads needed the space"
+            hint = "run the task again, and copy the outputs sooner or give the node more storage"
         raise error(Code.OUTPUTS_GONE, workload=workload, detail=detail, hint=hint)
 
     def used(self) -> int:
@@ -178,7 +179,7 @@ class Results:
         container_id = cast("ContainerRun", run).container_id
         inspected = await ask_engine(self._engine(), "GET", f"/containers/{container_id}/json")
         if inspected is None:
-            raise error(Code.ENGINE_REFUSED, detail="somebody has removed the container")
+            raise error(Code.ENGINE_REFUSED, detail="the container was removed outside Swarmlet")
         return partial(ContainerFiles(self._engine(), container_id, inspected).collect, outputs=outputs)
 
     async def _left_for(self, name: str) -> float:

@@ -24,9 +24,9 @@ _MOST_FAULTS: Final = 100
 _BLOCK: Final = 4096
 _PIECE: Final = 256 * 1024
 
-NEVER_WRITTEN: Final = "the task did not write it"
-NO_FILE: Final = "it is neither a file nor a folder"
-_DISK_FULL: Final = "the disk of its node was full"
+NEVER_WRITTEN: Final = "the task did not create it"
+NO_FILE: Final = "the path is neither a file nor a folder"
+_DISK_FULL: Final = "the node's disk was full"
 
 
 class NotKeptError(Exception):
@@ -73,7 +73,7 @@ class Tree:
     def leave_out(self, place: str, why: str) -> None:
         """Note an entry that is not kept, while the rest of its output is."""
         if len(self.faults) >= _MOST_FAULTS:
-            raise NotKeptError(f"more than {_MOST_FAULTS} of its files cannot be kept, as one where {why}")
+            raise NotKeptError(f"more than {_MOST_FAULTS} files cannot be saved, for example because {why}")
         self.faults[place] = why
 
     def add_folder(self, place: str) -> None:
@@ -117,7 +117,7 @@ class Tree:
     def add_again(self, place: str, first: str) -> None:
         """Add a second name of the file that was added at ``first``."""
         if posixpath.dirname(first) not in self._folders or not os.path.lexists(self._path(first)):
-            self.leave_out(place, "it is another name of a file that was not kept")
+            self.leave_out(place, "the file is a hard link to a file that was not saved")
         else:
             os.link(self._path(first), self._claim(place, 0), follow_symlinks=False)
 
@@ -136,7 +136,7 @@ class Tree:
         """Count a new entry, and return its path."""
         self._check_cancelled()
         if posixpath.dirname(place) not in self._folders or posixpath.basename(place) in {"", ".", ".."}:
-            raise NotKeptError("it has a file outside its folders")
+            raise NotKeptError("the output has a file outside its folders")
         self._entries, self.size = self._entries + 1, self.size + max(size, _BLOCK)
         if self._entries > MOST_ENTRIES or place.count("/") > _MOST_LEVELS:
             limits = f"{MOST_ENTRIES} files, or {_MOST_LEVELS} levels of folders"
@@ -144,13 +144,13 @@ class Tree:
         if self.size > self._limit:
             left = amount(max(0, int(self._limit)))
             raise NotKeptError(
-                f"the outputs take more than the {left} that the node had left ({STORAGE_KEY})"
+                f"the outputs are larger than the {left} that the node had left ({STORAGE_KEY})"
             )
         return self._path(place)
 
     def _check_cancelled(self) -> None:
         if self.is_cancelled:
-            raise NotKeptError("the agent ended meanwhile")
+            raise NotKeptError("the agent stopped while it was saving the outputs")
 
     def _path(self, place: str) -> Path:
         return self._root / place.lstrip("/")

@@ -86,7 +86,7 @@ async def connection_to(run: Run, target: PortTarget, spec: WorkloadSpec, dial: 
         family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
         return await connected(socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK), address)
     except TimeoutError:
-        why = f"it did not answer within {_CONNECT_S:g} s"
+        why = f"the workload did not respond within {_CONNECT_S:g} s"
     except OSError as failure:
         why = os.strerror(failure.errno or errno.EIO).lower()
     raise error(Code.PORT_CLOSED, workload=spec.name, port=str(port or run.port), detail=why)
@@ -134,7 +134,10 @@ async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool
     """
     name, wanted, port = spec.name, port, port or run.port
     if not spec.kind.has_own_network and wanted not in {None, run.port}:
-        why = f"this process is reached at its own port alone, {run.port}: --port {wanted} changes that port"
+        why = (
+            f"this process is reachable only on its own port, {run.port};"
+            f" to change that port, use --port {wanted}"
+        )
         raise error(Code.PORT_CLOSED, workload=name, port=str(wanted), detail=why, own=str(run.port))
     try:
         address = None if port is None else await run.address(port, udp=udp)
@@ -145,8 +148,12 @@ async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool
             Code.PORT_CLOSED, workload=name, port=str(port), detail=failure.fields["detail"]
         ) from None
     if address is None:
-        why = "it has no port of its own: name one" if port is None else "it has no network"
-        raise error(Code.PORT_CLOSED, workload=name, port=str(port or "(none named)"), detail=why)
+        why = (
+            "the workload has no default port: specify a port"
+            if port is None
+            else "the workload has no network"
+        )
+        raise error(Code.PORT_CLOSED, workload=name, port=str(port or "(not specified)"), detail=why)
     return address
 
 

@@ -165,12 +165,12 @@ class Transfers:
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
         path = self._shared(folder, read_only=read_only).source
         if not os.path.isdir(path):  # noqa: PTH112 - a text
-            hint = f"give the agent itself the folder, in a container by  -v {path}:{path}"
+            hint = f"give the agent access to the folder; for an agent in a container, add  -v {path}:{path}"
             raise error(
                 Code.DEVICE_MISSING,
                 device=folder,
                 node=self._settings.node.name,
-                detail="its agent cannot see it",
+                detail="the agent cannot access the folder",
                 hint=hint,
             )
         return path

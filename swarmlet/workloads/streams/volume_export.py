@@ -104,7 +104,7 @@ class Exporter:
             await asyncio.wait_for(self._turns[workload].acquire(), _TURN_S)
         except TimeoutError:
             raise error(
-                Code.COPY_UNDER_WAY, detail=f"the volumes of {workload} are being copied already"
+                Code.COPY_UNDER_WAY, detail=f"the volumes of {workload} are already being copied"
             ) from None
         try:
             yield
@@ -133,7 +133,7 @@ class Exporter:
                     stored.engine in passes if stored.engine else stored.directory.is_dir()
                 ):
                     raise error(
-                        Code.TRANSFER_FAILED, detail=f"the volume {key[2]} of {key[0]} is not there any more"
+                        Code.TRANSFER_FAILED, detail=f"the volume {key[2]} of {key[0]} no longer exists"
                     )
                 read = passes.get(stored.engine) or partial(directory_items, str(stored.directory))
                 if note := await asyncio.to_thread(self._volumes.deployed, key):
@@ -153,7 +153,7 @@ class Exporter:
                 async with asyncio.timeout(_COMMAND_S):
                     problem = await self._run_command(assignment_id, command)
             except TimeoutError:
-                problem = f"did not end within {_COMMAND_S // 3600} hours"
+                problem = f"did not finish within {_COMMAND_S // 3600} hours"
             if problem:
                 shown = command[2] if command[1:2] == ("-c",) and command[2:] else command[0]
                 raise error(
@@ -164,7 +164,7 @@ class Exporter:
         """Run a command in a replica; return its problem with its last lines, or nothing if it succeeds."""
         run, output = self._replicas.runs().get(assignment_id), LogBuffer(_OUTPUT_BYTES)
         if run is None:
-            return "could not run: its replica has ended"
+            return "could not run: the replica has exited"
         outcome = await run.try_inside(command, output)
         if outcome.success:
             return ""
@@ -172,7 +172,7 @@ class Exporter:
         if output.start:  # the first line is cut off, and may begin with the end of a secret
             printed = printed.partition("\n")[2]
         shown = _last_lines(await self._replicas.without_secrets(assignment_id, printed, command))
-        return f"ended with {describe(outcome)}{shown and ': '}{shown}"
+        return f"failed with {describe(outcome)}{shown and ': '}{shown}"
 
     async def _send_last(self, export: _Export, volumes: Sequence[_Volume]) -> None:
         """Send the trees; if replicas use them, pause these for as long as the disk needs."""
@@ -251,7 +251,7 @@ def _failures(volume: _Volume) -> Iterator[None]:
     try:
         yield
     except ChangedError as changed:
-        detail = f"{changed} in {volume} changed while it was read, though none of its replicas ran"
+        detail = f"{changed} in {volume} changed while it was read, although no replica was running"
         raise error(Code.TRANSFER_FAILED, detail=detail) from None
     except RecursionError:
         raise error(

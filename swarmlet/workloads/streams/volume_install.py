@@ -185,7 +185,7 @@ def _items(source: Source, wanted: Tree, note: bytearray, *, is_last: bool) -> I
     """Yield the entries of a tree; ``note`` gets its note."""
     entries = next((entries for tree, entries in trees_of(source.listing()) if tree == wanted), None)
     if entries is None:
-        raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} has not arrived")
+        raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} was not received")
     yield from without_note((Item(entry, partial(source.contents.of, entry)) for entry in entries), note)
     if is_last:
         source.on_read()

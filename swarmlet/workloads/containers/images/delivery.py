@@ -71,7 +71,7 @@ class Deliveries:
             manifest = read_manifest(await asyncio.to_thread(path.read_bytes))
         except ValueError as fault:
             raise error(
-                Code.CONTENT_MISSING, digest=digest[:12], detail=f"it is not an image manifest: {fault}"
+                Code.CONTENT_MISSING, digest=digest[:12], detail=f"the file is not an image manifest: {fault}"
             ) from fault
         manifests = {digest: (size, manifest)}
         for entry in manifest.manifests:

@@ -83,7 +83,8 @@ class Filling:
                 existing = await self._engine.image(f"{_REPOSITORY}:{tag}")
         if existing is None:
             raise error(
-                Code.ENGINE_REFUSED, detail="the image with the files of the workload was removed meanwhile"
+                Code.ENGINE_REFUSED,
+                detail="the image with the workload's files was removed before it could be used",
             )
         return existing
 

@@ -129,7 +129,11 @@ class Fetcher:
         fetched = None if image is None else await pulled_images.describe(self._engine, name, image)
         if image is None or fetched is None:
             raise NotYetError(
-                error(Code.IMAGE_NOT_FOUND, image=spec.image or "", detail="it was removed meanwhile")
+                error(
+                    Code.IMAGE_NOT_FOUND,
+                    image=spec.image or "",
+                    detail="the image was removed right after it was pulled",
+                )
             )
         if refusal := await self._foreign(spec, image):
             raise refusal

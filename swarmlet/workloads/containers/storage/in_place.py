@@ -16,13 +16,13 @@ async def why_unmounted(source: str, data_dir: str, engine: Engine, replica: str
     """Return why a replica does not get a path of this machine; empty if it does."""
     project = await asyncio.to_thread(project_of, source, data_dir)
     if not project:
-        return "nobody on this machine has permitted it"
+        return "no user on this machine has allowed mounting this path"
     if why := await asyncio.to_thread(why_refused, source, project, data_dir):
         return why
     is_plain = await asyncio.to_thread(_is_plain, source, project)
     if is_plain is None:
         is_plain = await _is_plain_in_engine(source, project, engine, replica)
-    return "" if is_plain else "it is missing, or a link or a special file has taken its place"
+    return "" if is_plain else "the path is missing, or was replaced by a link or a special file"
 
 
 def _is_plain(source: str, project: str) -> bool | None:

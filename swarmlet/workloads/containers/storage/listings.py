@@ -34,7 +34,7 @@ async def listed_for(engine: Engine, contents: Contents, file: File, uses: Colle
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
             entries = {}
         if entries.get(ROOT, Listed(Form.OTHER)).form is not Form.FOLDER or len(entries) > MOST_ENTRIES + 1:
-            raise refused(file, "its listing is damaged")
+            raise refused(file, "the folder's file list is damaged")
     return await asyncio.to_thread(for_users, entries, uses, maps_root=(await engine.connect()).maps_root)
 
 

@@ -154,7 +154,8 @@ class SingleFile:
             yield None
         except (asyncio.IncompleteReadError, tarfile.TarError) as failure:
             raise error(
-                Code.ENGINE_REFUSED, detail=f"the engine stopped in the middle of a file of {self._volume}"
+                Code.ENGINE_REFUSED,
+                detail=f"the engine stopped in the middle of sending a file of {self._volume}",
             ) from failure
 
 

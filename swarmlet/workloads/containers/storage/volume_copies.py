@@ -189,5 +189,5 @@ def _write(writer: Copier, number: int, key: Key, tree: Incoming) -> tuple[str, 
 
 
 def _without_owner(place: str, owner: OwnerError) -> SwarmletError:
-    why = f"its files have the owner {owner}, for whom /etc/subuid of this node has no number"
+    why = f"the files are owned by {owner}, which is outside the range in this node's /etc/subuid"
     return error(Code.TRANSFER_FAILED, detail=f"{place}: {why}")

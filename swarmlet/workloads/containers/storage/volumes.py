@@ -142,7 +142,7 @@ class EngineVolumes:
         place = (await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}") or {}).get("Mountpoint")
         if not place:
             raise error(
-                Code.ENGINE_REFUSED, detail=f"the engine does not tell where it keeps the volume {name}"
+                Code.ENGINE_REFUSED, detail=f"the engine does not report the path of the volume {name}"
             )
         return str(place)
 
