@@ -896,7 +896,7 @@ class Code:
     NO_LOCAL_IMAGE: Final = _entry(
         "SWL-535", NotFoundError, Exit.NOT_FOUND,
         "the container engine at {path} has no image {image}",
-        NOTHING, "to list local images, run  docker images;  to build this image, run:  docker build -t {image} .",
+        NOTHING, "to list local images, run  docker images;  to build this image, run  docker build -t {image} .  in its folder",
     )
     IMAGE_UNKNOWN: Final = _entry(
         "SWL-536", NotFoundError, Exit.NOT_FOUND,

@@ -204,7 +204,7 @@ def absence(data_dir: str) -> SwarmletError:
         Code.AGENT_NOT_RUNNING,
         path=data_dir,
         because=because,
-        first="run  swarmlet leave,  then join with a new token and run  ",
+        first="run  swarmlet leave,  then with a new join token run  ",
     )
 
 

@@ -49,7 +49,7 @@ _LACKS = (
     (r"version `((?:GLIBC|GLIBCXX|CXXABI)_[\d.]{1,12})' not found", "the system libraries of {1} lack {0}"),
     (r"(?:undefined symbol: |Error relocating \S+: )(\w{1,80})", "no library of {1} has the symbol {0}"),
     (rf"{_LIBRARY}: failed to map segment", "{0} is on a disk mounted noexec, or there is not enough memory"),
-    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "{0} is missing in {1}"),
+    (r"(?m)^(?:/usr/bin/)?env: (?:can't execute )?\W?([\w.+-]{1,40})\W?: No such", "{1} has no {0}"),
 )  # fmt: skip
 
 

@@ -23,9 +23,9 @@ from tests.integration.harness import Running, World
 
 _PATTERNS = {
     "began": re.compile(rb'"message":"(gossiping)"'),
-    "joined": re.compile(rb'the mesh tells: joined".*"about": ?"([^"]+)"'),
-    "lost": re.compile(rb'the mesh tells: unreachable".*"about": ?"([^"]+)"'),
-    "event": re.compile(rb'the mesh tells: event".*"text": ?"([^"]+)"'),
+    "joined": re.compile(rb'gossip event: joined".*"about": ?"([^"]+)"'),
+    "lost": re.compile(rb'gossip event: unreachable".*"about": ?"([^"]+)"'),
+    "event": re.compile(rb'gossip event: event".*"text": ?"([^"]+)"'),
 }
 _START_BAR = 1.5
 _EVENT_BAR = 0.25

@@ -75,7 +75,7 @@ def test_a_root_that_is_read_only_without_a_volume_is_told_with_the_volume(clust
     box = cluster.launch(*JOIN, options=("--read-only", "--volume", f"{token}:{TOKEN}"))
     assert box.ends() != 0
     assert "error SWL-301" in box.output
-    assert "run it with  -v /opt/swarmlet:/data" in box.output
+    assert "start the container with  -v /opt/swarmlet:/data" in box.output
 
 
 @pytest.fixture(scope="module")
@@ -133,18 +133,18 @@ def test_somebody_with_a_folder_joins_and_the_engines_socket_is_told(cluster: Fl
     written = box.says(READY)
     cluster.ready("somebody")
     group = ENGINE.stat().st_gid
-    assert f"user 1234 may not use {ENGINE}: this agent cannot run containers" in written
+    assert f"user 1234 has no permission to use {ENGINE}: this agent cannot run containers" in written
     assert f"--group-add {group}" in written
     found = every_lack_has_a_remedy(box)["container engine"]
     assert found["state"] == "warning"
-    assert "may not use" in found["found"]
+    assert "has no permission to use" in found["found"]
     assert cluster.work("somebody", "/usr/bin/python3", "-c", HEARD) == "heard by 3\n"
 
     cluster.remove(box)
     again = cluster.launch(
         "run", options=(*somebodys(cluster, "somebody-2"), *place, *SOCKET, "--group-add", str(group))
     )
-    assert "may not use" not in again.says(READY), "what was said to mend it does"
+    assert "has no permission to use" not in again.says(READY), "what was said to mend it does"
 
 
 def test_without_any_capability_it_starts_nothing_and_with_those_of_the_compose_file_it_works(
@@ -179,13 +179,13 @@ def test_doctor_names_what_a_plain_container_lacks(cluster: Fleet) -> None:
     box = cluster.member("plain")
     found = every_lack_has_a_remedy(box)
     assert found["data directory"]["state"] == "warning"
-    assert found["data directory"]["fix"] == "run it with  -v /opt/swarmlet:/data"
-    assert "no container engine has a socket here" in found["container engine"]["found"]
+    assert found["data directory"]["fix"] == "start the container with  -v /opt/swarmlet:/data"
+    assert "no container engine socket found; tried" in found["container engine"]["found"]
     assert "only process workloads" in found["container engine"]["found"]
     version = rootfs.docker("info", "--format", "{{.CgroupVersion}}").stdout.strip()
     assert f"(v{version})" in found["memory limits"]["found"] or found["memory limits"]["state"] != "ok"
-    assert "install by pip" in found["isolation"]["fix"]
-    assert found["identity"]["found"] == "member plain"
+    assert "install the agent with pip" in found["isolation"]["fix"]
+    assert found["identity"]["found"] == "joined as the node plain"
     assert box.run("doctor").returncode in {0, 8}
 
 

@@ -136,11 +136,11 @@ def three() -> Iterator[Three]:
 def test_three_coordinators_go_back_from_broken_versions_and_take_a_good_one(three: Three) -> None:
     leader = three.leader()
     code, said = update(three, release(three, "9.3.0", signer=Signer()))
-    assert (code, "signed by a key that is not trusted" in said) == (4, True)
+    assert (code, "signed with a key that this machine does not trust" in said) == (4, True)
     assert not any((place / "programs").exists() for place in three.places.values())
 
     for version, fault, why in (
-        ("9.3.0", "crashes", "exit code 3"),
+        ("9.3.0", "crashes", "exited with code 3"),
         ("9.4.0", MIGRATES_AND_CRASHES, "signal 6"),
     ):
         with writing(three):

@@ -52,13 +52,13 @@ def test_a_broken_version_is_taken_back_and_a_good_one_stays(world: Updating, bo
     world.offer("0.9.0", "crashes")
     code, said = world.update("plain")
     assert code != 0
-    assert "it ended with exit code 3 before it had connected" in said
+    assert "the new version exited with code 3 before it connected" in said
     world.runs("plain", __version__)
     assert world.stored("plain") == []
 
     world.offer("0.9.1")
     code, said = world.update()
-    assert (code, "unwilling cannot be updated: its owner has set SWARM_UPDATES=false" in said) == (
+    assert (code, "unwilling cannot be updated: updates are turned off with SWARM_UPDATES=false" in said) == (
         0,
         True,
     ), said
@@ -72,7 +72,11 @@ def test_a_broken_version_is_taken_back_and_a_good_one_stays(world: Updating, bo
 
     again = world.device("plain")
     subprocess.run(["docker", "start", box.name], check=True, capture_output=True)
-    eventually(lambda: "accepting work" in again.output.rpartition("told to end")[2], "its start", BACK_S)
+    eventually(
+        lambda: "accepting work" in again.output.rpartition("received a signal to stop")[2],
+        "its start",
+        BACK_S,
+    )
     assert "programs/0.9.1" in str(Path(f"/proc/{again.process.pid}/exe").readlink())
     eventually(lambda: box.run("status", "-o", "json").returncode in {0, 8}, "its start", BACK_S)
     assert box.status()["version"] == "0.9.1"

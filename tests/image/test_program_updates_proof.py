@@ -57,9 +57,9 @@ def world() -> Iterator[Updating]:
 @pytest.mark.parametrize(
     ("fault", "why"),
     [
-        ("hangs", "it did not connect within 20 s"),
+        ("hangs", "the new version did not connect within 20 s"),
         ("cannot connect", "connect"),
-        ("crashes later", "it ended by signal 6 right after it had connected"),
+        ("crashes later", "the new version was killed by signal 6 right after it connected"),
     ],
 )
 def test_a_device_goes_back_to_the_update_before(world: Updating, fault: str, why: str) -> None:
@@ -93,7 +93,7 @@ def test_the_last_two_versions_stay_and_an_altered_one_is_not_started(world: Upd
     time.sleep(2)
     again = world.device("one")
     world.runs("one", "0.9.1")
-    assert "it was altered after it was signed" in again.output
+    assert "the file was altered after it was signed" in again.output
 
 
 def test_what_a_device_refuses_leaves_nothing_there(world: Updating) -> None:
@@ -106,7 +106,7 @@ def test_what_a_device_refuses_leaves_nothing_there(world: Updating) -> None:
         world.offer("0.9.0")
         _, said = world.update()
         print(said)
-        for why in (f"{full}/content is full", "is mounted noexec", "a key that is not trusted"):
+        for why in (f"{full}/content is full", "is mounted noexec", "a key that this machine does not trust"):
             assert why in said
         for name in ("full", "noexec", "other-key"):
             world.runs(name, __version__)

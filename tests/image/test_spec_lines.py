@@ -187,7 +187,7 @@ def test_the_cloud_line_joins_and_a_folder_that_will_be_lost_is_told(cluster: Fl
     lost = [line for line in box.says(READY).splitlines() if line.startswith("warning: /data")]
     assert len(lost) == 1
     assert "is not a volume: this device's identity will be lost with this container." in lost[0]
-    assert lost[0].endswith("fix: run it with  -v /opt/swarmlet:/data")
+    assert lost[0].endswith("fix: start the container with  -v /opt/swarmlet:/data")
     assert cluster.ready("aws-us-west-2-edge")["state"] == "ready"
     assert "/data is not a volume" in box.run("status").stderr
 

@@ -384,7 +384,7 @@ def test_a_coordinator_that_ended_for_good_knows_why_while_it_has_its_database(t
     (tmp_path / "ended.json").write_bytes((RELEASED / "ended-1.json").read_bytes())
     assert read_end(tmp_path) is None
     (tmp_path / "cluster.db").touch()
-    assert "restored elsewhere, on attic" in read_end(tmp_path).what
+    assert "restored on attic" in read_end(tmp_path).what
 
 
 def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> None:

@@ -134,7 +134,7 @@ def survives_a_power_cut(server: Machine, device: Machine) -> None:
 
 
 def stays_the_same_and_leaves_nothing(server: Machine, device: Machine, command: str) -> None:
-    assert "is garden of the cluster stratoswarm already" in typed(device, "sh", stdin=command)
+    assert "is already garden of the cluster stratoswarm" in typed(device, "sh", stdin=command)
     typed(server, "stratoswarm stop --app shop")
     typed(device, "sudo swarmlet leave --uninstall")
     assert device.run("find /usr/local -name '*swarmlet*'").text == ""

@@ -89,6 +89,7 @@ def test_the_usual_ports_when_free_and_other_ones_said_and_remembered_when_taken
     agent = alone.device("usual", token=alone.token(), host=host, SWARM_API_PORT="")
     eventually(lambda: "accepting work" in agent.output, "accepting work")
     assert "taken" not in first.output + agent.output
+    assert "is in use" not in first.output + agent.output
     assert get(host, 8080, "/health") == 200
     assert agent.stop() == 0
     assert first.stop() == 0
@@ -107,7 +108,7 @@ def test_the_usual_ports_when_free_and_other_ones_said_and_remembered_when_taken
     # The device knows the old address only; a new token knows the new one.
     newcomer = alone.device("moved", token=alone.token(), host=host, SWARM_API_PORT="")
     eventually(lambda: "accepting work" in newcomer.output, "accepting work")
-    assert "warning: port 8080 is taken; the local API is on" in newcomer.output
+    assert "warning: port 8080 is in use; the local API is on" in newcomer.output
     status = alone.swarmlet("status", "--data-dir", str(alone.directory / "moved"), "-o", "json").stdout
     assert '"api_port": 8080' not in status
     # The next start takes the port that tokens and nodes know, though the usual one is free again.

@@ -111,7 +111,7 @@ def test_the_cluster_runs_when_another_program_has_the_port(server):
         try:
             other.stdout.readline()
             server.start()
-            assert "another program has that port" in server.step("in")
+            assert "another program is using that port" in server.step("in")
         finally:
             other.kill()
 

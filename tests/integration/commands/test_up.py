@@ -112,8 +112,8 @@ def test_a_local_node_that_is_refused_is_told_with_its_words_and_what_to_do(worl
     done = world.stratoswarm("up", "--detach", "--bind", "127.0.0.1", "--port", "0")
     assert done.returncode == 0
     assert "error SWL-" in done.stderr
-    assert "the local node exited with code 4 and does not restart" in done.stderr
-    assert "next: solve the node's problem above" in done.stderr
+    assert "the local node exited with code 4 and will not be restarted" in done.stderr
+    assert "next: fix the node's error above" in done.stderr
     world.stratoswarm_ok("down")
 
 

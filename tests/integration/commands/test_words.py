@@ -129,10 +129,10 @@ def test_the_key_of_the_cluster_reads_the_same_wherever_it_is_shown(cluster: Wor
     stranger = ("--data-dir", str(tmp_path / "none"), "--cluster", f"127.0.0.1:{cluster.port}")
     shown = cluster.swarmlet("test-connection", *stranger)
     assert key in shown.stdout
-    assert "the one that  stratoswarm cluster status  shows" in shown.stderr
+    assert "the output of  stratoswarm cluster status" in shown.stderr
     looked = cluster.swarmlet("doctor", *stranger).stdout
-    assert f"it shows {key}" in looked
-    assert "the one that  stratoswarm cluster status  shows" in looked
+    assert f"its key is {key}" in looked
+    assert "the output of  stratoswarm cluster status" in looked
 
 
 def test_what_never_ran_is_shown_without_a_code_and_with_its_reason(cluster: World) -> None:

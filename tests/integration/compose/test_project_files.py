@@ -81,7 +81,7 @@ def test_changes_arrive_and_what_the_service_did_stays_also_after_a_restore(
     project.write("conf/a", "a2", 0o640)
     project.write("conf/b", "b2")
     told = project.deploy()
-    assert ("it keeps b as" in told, "--overwrite conf" in told) == (True, True), told
+    assert ("own changes to b are kept" in told, "--overwrite conf" in told) == (True, True), told
     assert project.said() == "a2 own c1 letter a b c 1000:640"
 
     project.home.stratoswarm_ok(
@@ -142,4 +142,7 @@ def test_folders_in_place_are_the_projects_own_and_no_others(project: Project, t
     (project.folder / "data").rename(tmp_path / "outside")
     (project.folder / "data").symlink_to(tmp_path / "outside")
     project.home.stratoswarm_ok("restart", "web", "--detach")
-    eventually(lambda: "has taken its place" in json.dumps(project.home.workload("web")), "the node refusing")
+    eventually(
+        lambda: "was replaced by a link or a special file" in json.dumps(project.home.workload("web")),
+        "the node refusing",
+    )

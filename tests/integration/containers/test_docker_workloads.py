@@ -170,7 +170,7 @@ def test_a_container_that_writes_more_than_the_node_lends_is_ended_with_the_reas
         )
         # Space that other tests free hides the writes; then the node counts again after 30 s.
         last = await node.until_state(State.FAILED, "f.0.1", deadline_s=50)
-        assert "the files of all workloads take 0.0" in last.reason
+        assert "the files of all workloads use 0.0" in last.reason
         assert "SWARM_MAX_STORAGE_GB" in last.reason
         small = node.seen()
         assert small is not None
@@ -440,8 +440,8 @@ def test_a_program_that_is_not_in_the_image_is_told(
     ("script", "why"),
     [
         (b"#!/bin/sh\r\necho\r\n", "/bin/run has Windows line endings; dos2unix fixes that"),
-        (b"#!/opt/ruby -w\n", "/bin/run names the interpreter /opt/ruby, which does not exist there"),
-        (b"echo\n", "/bin/run does not begin with a line that names its interpreter, such as #!/bin/sh"),
+        (b"#!/opt/ruby -w\n", "/bin/run needs the interpreter /opt/ruby, which does not exist"),
+        (b"echo\n", "/bin/run does not start with a shebang line, such as #!/bin/sh"),
     ],
 )
 def test_a_script_that_cannot_be_run_is_told_by_its_cause(
@@ -487,7 +487,9 @@ def test_without_an_engine_containers_wait_and_say_why(
     async def act(node: WorkloadNode) -> None:
         await node.run(probe(image, "out", "x"))
         await node.until(lambda: "SWL-503" in getattr(node.seen("w.0.1"), "reason", ""), "nothing said why")
-        assert node.seen("w.0.1").reason.startswith("SWL-503: no container engine answers on this node: ")
+        assert node.seen("w.0.1").reason.startswith(
+            "SWL-503: no container engine is available on this node: "
+        )
         assert node.seen("w.0.1").state is State.PREPARING, "it waits until another node takes it"
 
     play(tmp_path, uid, act, engine="off" if kind == "off" else str(path))

@@ -43,8 +43,8 @@ def test_work_that_waits_for_an_engine_runs_once_that_answers(tmp_path: Path) ->
         eventually(lambda: [state for _, state in replicas()] == ["running"], "the container", 60)
         before = replicas()
         kill()
-        assert "does not answer" in world.swarmlet("status", "--data-dir", str(tmp_path / "a")).stderr
+        assert "is not responding" in world.swarmlet("status", "--data-dir", str(tmp_path / "a")).stderr
         own.dockerd(cell)
         eventually(engine, "the report that the engine is back", 60)
         assert replicas() == before
-        assert "does not answer" not in world.swarmlet("status", "--data-dir", str(tmp_path / "a")).stderr
+        assert "is not responding" not in world.swarmlet("status", "--data-dir", str(tmp_path / "a")).stderr

@@ -154,7 +154,10 @@ def test_podman_is_asked_by_commands_for_the_health_of_its_containers(
             if "rootless" in request.node.name:
                 asked = assignment("p.0.1", image=image, workload="p", port=80, health=HealthCheck(tcp=True))
                 await node.run(asked)
-                assert "ask by a command" in (await node.until_state(State.FAILED, "p.0.1")).reason
+                assert (
+                    "use a command as the health check"
+                    in (await node.until_state(State.FAILED, "p.0.1")).reason
+                )
             await node.run()
             await node.until(lambda: node.supervisor.active == 0, "they did not end")
 

@@ -66,10 +66,10 @@ def test_the_node_works_while_nobody_decides_and_after_its_coordinator_was_remov
             group.stratoswarm_ok("cluster", "members", "handover")
             group.leader("three")
         group.stratoswarm_ok("cluster", "members", "remove", third, "--yes")
-        eventually(lambda: "does not restart" in kept.output, "the removed one ending")
+        eventually(lambda: "will not be restarted" in kept.output, "the removed one ending")
         for command in (["cluster", "members"], ["up", "-d"]):
             said = group.stratoswarm(*command, "--data-dir", str(group.places["three"]), admin=False).stderr
-            assert ("was removed from the cluster" in said, "runs already" in said) == (True, False)
+            assert ("was removed from the cluster" in said, "is already running" in said) == (True, False)
         assert works()
         kept.process.send_signal(signal.SIGTERM)
         assert kept.process.wait(20) == 0

@@ -77,7 +77,7 @@ def test_an_old_coordinator_ends_when_a_node_that_has_moved_comes_and_can_be_cho
         for log in ("told.log", "again.log"):
             former = world.start([*words, "--bind", "127.0.0.1", "--port", str(world.port)], log)
             assert former.process.wait(90) == Exit.REFUSED
-            assert "SWL-624: this cluster was restored elsewhere" in former.output
+            assert "SWL-624: this cluster was restored on " in former.output
         assert "the coordinator is ready" not in former.output
 
         world.cluster_dir = old
@@ -145,7 +145,7 @@ def test_a_restore_beside_the_living_cluster_is_refused_and_a_trial_stays_out_of
 
         code, said = at_terminal(*restore, str(trial))
         assert (code, trial.exists()) == (Exit.REFUSED, False)
-        assert f"SWL-625: the cluster of this backup still runs at 127.0.0.1:{world.port}" in said
+        assert f"SWL-625: the cluster in this backup is still running at 127.0.0.1:{world.port}" in said
         assert "down --data-dir" not in said
         script = world.stratoswarm(*restore, str(tmp_path / "script"), admin=False)
         assert (script.returncode, "restore with --trial" in script.stderr) == (0, True)

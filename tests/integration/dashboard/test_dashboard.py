@@ -377,7 +377,7 @@ def test_whom_a_proxy_has_signed_in_needs_no_token(world: World, browser: Browse
         expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_visible()
         assert world.view("audit")["items"][0]["actor"] == "user:ana"
     with Site(browser, f"https://{API}/", {"X-Forwarded-User": "dora"}).tab() as tab:
-        expect(tab.page.get_by_role("alert")).to_contain_text("you have signed in as dora")
+        expect(tab.page.get_by_role("alert")).to_contain_text("you are signed in as dora")
         tab.errors.clear()
     world.stratoswarm_ok("users", "rm", "ana")
 

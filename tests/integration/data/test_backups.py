@@ -90,7 +90,7 @@ def test_a_backup_is_of_one_moment_and_comes_back_anywhere(world: World, tmp_pat
         2,
         True,
     )
-    assert "opens no port" in world.stratoswarm("volume", "restore", path, "--as", "copy").stderr
+    assert "publishes no ports" in world.stratoswarm("volume", "restore", path, "--as", "copy").stderr
     says(world, "copy/db", "found a sesame hello")
 
     # A later version never sees the restored data, though the window for updates is closed.
@@ -143,7 +143,7 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     (folder / "diary").touch()
     refused = world.stratoswarm("volume", "restore", "diary", "--folder", "backups").stderr
     assert "has no backup named diary" in refused
-    assert f"name one of {kept[1].name}" in refused
+    assert f"specify one of {kept[1].name}" in refused
     (folder / "diary").unlink()
     restored = world.stratoswarm("volume", "restore", "shop", "--folder", "backups", "--replace")
     assert (restored.returncode, f"{kept[1].name} is intact" in restored.stderr) == (0, True)
@@ -207,7 +207,7 @@ def test_a_refused_restore_names_the_command_for_a_lost_volume_and_for_a_node_se
     shutil.rmtree(next((tmp_path / "a").glob("volumes/*/db.0.y/data")))
     device = world.device("a")
     eventually(lambda: "db/y is not on a" in world.workload("db")["reason"], "the loss")
-    assert "name one of db/x" in world.stratoswarm("volume", "restore", path, "--only", "z").stderr
+    assert "specify one of db/x" in world.stratoswarm("volume", "restore", path, "--only", "z").stderr
     command = advised(world, "volume", "restore", path)
     assert command[3:] == ["--only", "db/y"]
     world.stratoswarm_ok(*command)

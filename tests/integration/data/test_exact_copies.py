@@ -240,9 +240,12 @@ def test_a_copy_changes_nothing_of_its_original(
         assert (tmp_path / "films/last").read_text() == "new\n"
         (tmp_path / "other.yaml").write_text(f"app: other\n{SLEEPER}")
         world.stratoswarm_ok("deploy", str(tmp_path / "other.yaml"))
-        assert "other runs already" in world.stratoswarm("volume", "restore", backup, "--as", "other").stderr
+        assert (
+            "other is already running"
+            in world.stratoswarm("volume", "restore", backup, "--as", "other").stderr
+        )
         plain = world.stratoswarm("volume", "restore", backup, "--replace", "--dry-run")
-        assert f"{tag} will mean the image of the backup" in plain.stderr
+        assert f"{tag} will point to the image from the backup" in plain.stderr
     finally:
         for name in (app, "look", "other"):
             world.stratoswarm("stop", "--app", name)
@@ -265,7 +268,7 @@ def test_an_image_of_no_registry_is_not_exchanged_in_silence(
             world.stratoswarm_ok("deploy", file)
             engine.tag(two, *tag.split(":"))
             nodes(world, "b", allow=("--allow", "docker"))
-            assert "b cannot get the image" in world.stratoswarm("migrate", "shop", "--to", "b").stderr
+            assert "b cannot get the exact image" in world.stratoswarm("migrate", "shop", "--to", "b").stderr
             backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
             assert "gets another image" in world.stratoswarm("volume", "restore", backup, "--replace").stderr
         finally:

@@ -35,7 +35,9 @@ def test_the_last_backup_stays_whole_at_whichever_step_the_disk_is_full(world: W
             remount(folder, f"nr_inodes={files}")
             if (done := world.stratoswarm(*BACK_UP)).returncode == 0:
                 break
-            assert ("SWL-571" in done.stderr, "it became full" in done.stderr) == (True, True), done.stderr
+            assert ("SWL-571" in done.stderr, "the disk became full" in done.stderr) == (True, True), (
+                done.stderr
+            )
             assert ([*folder.glob("*.tar")], good.read_bytes()) == ([good], content)
         assert files > 5
         assert "verified" in done.stdout

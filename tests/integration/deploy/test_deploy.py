@@ -117,7 +117,7 @@ def test_whoever_watches_may_leave_and_hears_of_a_later_deployment(cluster: Worl
     cluster.stratoswarm_ok("deploy", str(path), "--detach")
     _, said = watching.communicate(timeout=30)
     assert watching.returncode == 1
-    assert "SWL-516: somebody else changed slow after you: it becomes version 3, yours was 2" in said
+    assert "SWL-516: somebody else changed slow after you: their version 3 replaces your version 2" in said
     late = cluster.stratoswarm("deploy", str(path), "--timeout", "1s")
     assert (late.returncode, "SWL-511" in late.stderr) == (7, True)
 

@@ -88,8 +88,8 @@ def test_a_node_tells_its_cloud_and_keeps_it_through_a_restart(fleet: Fleet) -> 
 def test_a_node_works_while_its_metadata_service_hangs(fleet: Fleet) -> None:
     fleet.machine("one", "gcp", fault="hang")
     fleet.stratoswarm_ok("run", "--wait", "--name", "db", "--volume", "data:data", "--", "true")
-    assert "the metadata service does not answer" in fleet.node("one")["reason"]
-    assert "this node works without the facts of its cloud" in fleet.agents["one"].output
+    assert "the metadata service did not respond" in fleet.node("one")["reason"]
+    assert "this node runs without cloud metadata" in fleet.agents["one"].output
     fleet.services["one"].fault = ""
     eventually(lambda: fleet.node("one")["labels"].get("cloud.type") == "e2-medium", "the facts")
 
@@ -98,7 +98,7 @@ def test_a_metadata_service_that_breaks_later_is_a_problem_until_it_recovers(fle
     fleet.machine("one", spot=True)
     fleet.services["one"].fault = "error"
     eventually(lambda: "ready,no-metadata" in fleet.stratoswarm_ok("nodes", "ls"), "the ailment", 40)
-    assert "answers with status 503" in fleet.node("one")["reason"]
+    assert "returned status 503" in fleet.node("one")["reason"]
     assert "metadata service fails" in fleet.stratoswarm("problems").stdout
     fleet.services["one"].fault = ""
     eventually(lambda: "metadata" not in fleet.stratoswarm_ok("nodes", "ls", "-o", "wide"), "the recovery")

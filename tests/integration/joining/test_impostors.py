@@ -113,7 +113,7 @@ def test_t3_an_impostor_gets_no_byte_of_a_joining_device(town: World, tmp_path: 
         assert where in done.stderr
         file.write_text(town.token("--endpoint", where))
         done = town.swarmlet(*words, str(tmp_path / "e"))
-        assert "nothing was sent to it" in refused(done, "SWL-202", 4)
+        assert "nothing was sent to that" in refused(done, "SWL-202", 4)
         done = town.swarmlet("test-connection", "--token-file", str(file), "--data-dir", str(tmp_path / "f"))
         assert done.returncode == 4
         assert trap.calls >= 3
@@ -133,7 +133,7 @@ def test_t3_an_impostor_in_the_coordinators_place_gets_nothing_of_a_member(
         other.pem(f"swarmlet://{other.cluster_id}/coordinator", [SERVER]), tmp_path, town.port
     ) as trap:
         eventually(lambda: trap.calls >= 4, "members trying the address")
-        eventually(lambda: "another cluster answers at" in agent.output, "the impostor being told")
+        eventually(lambda: "a different cluster is running at" in agent.output, "the impostor being told")
         assert (trap.heard, trap.shown) == ([], [])
     town.start_coordinator()
     for name in ("watchful", "honest"):

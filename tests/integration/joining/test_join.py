@@ -154,7 +154,7 @@ def test_d1_a_join_out_of_a_crowd_behind_one_address_waits_for_its_turn(cluster:
     crowd = [tls.wrap_socket(dial(f"127.0.0.1:{cluster.port}")) for _ in range(Flood().max_per_address)]
     words = ["join", "--once", "--token-file", str(file), "--data-dir", str(cluster.directory / "late")]
     late = cluster.start([str(BIN / "swarmlet"), *words], "late.log")
-    eventually(lambda: "it cut the connection" in late.output, "the wait being told")
+    eventually(lambda: "the connection was reset" in late.output, "the wait being told")
     assert "trying again for up to" in late.output
     assert late.process.poll() is None
     for one in crowd:
@@ -183,9 +183,9 @@ def test_a_join_that_was_told_how_long_waits_for_its_cluster_to_come_up(cluster:
     assert cluster.swarmlet(*words).returncode == 3
     given_up = cluster.swarmlet(*words, "--timeout", "1s")
     assert given_up.returncode == 7
-    assert f"error SWL-205: joining (127.0.0.1:{cluster.port}: nothing listens there)" in given_up.stderr
+    assert f"error SWL-205: joining (127.0.0.1:{cluster.port}: connection refused)" in given_up.stderr
     waiting = cluster.start([str(BIN / "swarmlet"), *words, "--timeout", "1m"], "late.log")
-    eventually(lambda: "nothing listens there" in waiting.output, "its first knock")
+    eventually(lambda: "connection refused" in waiting.output, "its first knock")
     cluster.start_coordinator()
     assert waiting.process.wait(timeout=30) == 0, waiting.output
     assert cluster.swarmlet(*words, "--timeout", "soon").returncode == 2

@@ -58,14 +58,14 @@ def test_a_cluster_that_starts_at_another_address_and_port_has_its_members_back(
     pid = world.pid_of("steady")
     world.move(world.port + 1)
     world.wait_state("pi", "ready", FOUND_S)
-    assert "the cluster answers at another address" in device.output
+    assert "found the cluster at another address" in device.output
     assert world.pid_of("steady") == pid, "its work went on"
 
     # It was told the new address, and knows it from its own disk from now on.
     assert device.stop() == 0
     again = world.device("pi", host=world.far)
     eventually(lambda: '"connected"' in again.output.rpartition("another address")[2], "its return")
-    assert again.output.count("the cluster answers at another address") == 1
+    assert again.output.count("found the cluster at another address") == 1
 
 
 def test_a_name_that_leads_to_another_address_is_followed(world: Moving) -> None:
@@ -88,7 +88,7 @@ def test_a_name_that_leads_to_another_address_is_followed(world: Moving) -> None
         hosts.write_text(f"{world.new.address} {NAME}\n")
         world.move(7946, "--advertise", f"{NAME}:7946", "--announce", "false")
         world.wait_state("pi", "ready", FOUND_S)
-        assert "the cluster answers at another address" not in device.output
+        assert "found the cluster at another address" not in device.output
     finally:
         shutil.rmtree(hosts.parent)
 

@@ -161,7 +161,7 @@ def test_an_address_that_was_given_and_does_not_answer_is_named(town: Town) -> N
     nobody = f"127.0.0.1:{free_port()}"
     device = town.knock("pi", at=nobody)
     ended(device, "SWL-200", 3)
-    assert f"{nobody} cannot be reached: nothing listens there" in device.output
+    assert f"{nobody} cannot be reached: connection refused" in device.output
 
 
 def test_a_device_that_waits_ends_when_it_is_told_to(town: Town) -> None:

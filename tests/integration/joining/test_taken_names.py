@@ -18,7 +18,7 @@ def test_a_second_device_of_one_name(town: Town) -> None:  # noqa: F811
     other = town.device("other", token=token, SWARM_NODE_NAME="pi")
     ended(other, "SWL-109", 4)
     assert (
-        "only a node named pi and this one is named pi-2, because a node named pi exists already"
+        "only a node named pi, but this device is named pi-2, because a node named pi exists already"
         in other.output
     )
 

@@ -42,7 +42,7 @@ FIXED = [
 EXPECTED: list[tuple[set[str], str, str]] = []
 #: The worst faults of the last release: the values that meet in one, and how the rules report it.
 RELEASED = {
-    "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "cut off or damaged"),
+    "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "truncated or damaged"),
     "a pinned app cannot be restored elsewhere": (
         {"pinned", "restore-file", "node-lost"},
         "no node can take",

@@ -61,7 +61,7 @@ def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
 
         moved = home.stratoswarm("domains", "on", "right", timeout_s=200)
         assert "SWL-551" in moved.stderr
-        assert "on right port 80 is closed to the agent's user" in moved.stderr
+        assert "on right port 80 is not allowed for the agent's user" in moved.stderr
         allow = ["sysctl", "-qw", "net.ipv4.ip_unprivileged_port_start=80"]
         subprocess.run(home.host("right").command(allow), check=True)
         until_served("right", "both domains, by the same authority")

@@ -75,7 +75,7 @@ def test_a_name_has_the_capitals_of_the_file_too_since_musl_needs_them(cluster: 
 
 
 def test_a_port_at_which_a_container_listens_on_loopback_alone_is_explained(cluster: Home) -> None:
-    cluster.until_why("db", "on right: it listens at port 99 on 127.0.0.1 alone")
+    cluster.until_why("db", "on right: the container listens on port 99 only at 127.0.0.1")
 
 
 def test_a_program_of_the_device_is_not_passed_on(cluster: Home) -> None:
@@ -88,7 +88,7 @@ def test_a_container_sees_its_visitors_at_its_node_and_at_the_coordinator(cluste
         assert cluster.get(router, cluster.host(node).address, port, "/cgi-bin/who") == "192.168.7.1\n"
         assert cluster.get(visitor, cluster.desk.address, port, "/cgi-bin/who") == f"{visitor.address}\n"
     assert "web is also published on its nodes: left:8081" in cluster.said
-    assert "on left: port 8080 is taken by Swarmlet's agent" in cluster.said
+    assert "on left: port 8080 is in use by Swarmlet's agent" in cluster.said
 
 
 def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containers(cluster: Home) -> None:

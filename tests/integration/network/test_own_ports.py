@@ -104,7 +104,7 @@ def test_the_agent_of_up_gives_8080_to_a_process_that_insists_on_it(home: Home) 
     assert page(home) == name
     status = asked(home, "status")
     assert name in home.get(home.desk, "127.0.0.1", status["api_port"], "/health")
-    assert "gave 8080 up to a workload" in status["notes"][-1]
+    assert "released port 8080 for a workload" in status["notes"][-1]
 
 
 def test_a_device_that_joined_keeps_8080_and_serves_a_published_8080_all_the_same(home: Home) -> None:
@@ -117,7 +117,10 @@ def test_a_device_that_joined_keeps_8080_and_serves_a_published_8080_all_the_sam
 
     done = home.stratoswarm("run", "--wait", "--constraint", "name==pi", "--port", "8080", "--", *COMMAND)
     assert done.returncode == 1
-    assert re.search(r"port 8080 is taken by Swarmlet's agent \(process \d+; SWARM_API_PORT", done.stderr)
+    assert re.search(
+        r"port 8080 is in use by Swarmlet's agent \(process \d+; to change its port, set SWARM_API_PORT",
+        done.stderr,
+    )
 
 
 @pytest.mark.parametrize("why", ["chosen", "joined"])
@@ -130,7 +133,10 @@ def test_an_agent_that_keeps_8080_is_named_and_the_deployment_fails(home: Home, 
         home.wait_state("pi", "ready")
     pid = asked(home, "status", None if why == "chosen" else home.directory / "pi")["pid"]
     done = home.stratoswarm("deploy", shop(home), *(["--detach"] if why == "chosen" else []))
-    named = f"port 8080 of the coordinator is taken by Swarmlet's agent (process {pid}; SWARM_API_PORT"
+    named = (
+        f"port 8080 of the coordinator is taken by Swarmlet's agent (process {pid};"
+        " to change its port, set SWARM_API_PORT"
+    )
     assert done.returncode == 1
     assert f"warning: shop will not be reachable: {named}" in done.stderr
     assert f"SWL-549: shop cannot be reached on its published ports: {named}" in done.stderr
@@ -140,7 +146,10 @@ def test_the_holder_of_a_published_port_is_the_one_at_its_address(home: Home) ->
     home.up()
     assert home.desk is not None
     done = home.stratoswarm("deploy", shop(home, 7946), "--dry-run")
-    assert re.search(r"taken by Swarmlet's coordinator \(process \d+; STRATOSWARM_PORT", done.stderr)
+    assert re.search(
+        r"taken by Swarmlet's coordinator \(process \d+; to change its port, set STRATOSWARM_PORT",
+        done.stderr,
+    )
     with socket_on(home.desk) as other:  # beside the agent, which has the port at 127.0.0.1
         other.bind((home.desk.address, 8080))
         other.listen()

@@ -81,6 +81,9 @@ def test_an_agent_outside_the_network_of_podman_starts_no_strict_container(tmp_p
         async def act() -> None:
             async with workload_node(tmp_path / "data", engine=str(socket)) as node:
                 await node.run(strict(0, image, "true"))
-                await node.until(lambda: "not in the engine's network" in str(node.seen()), "no refusal")
+                await node.until(
+                    lambda: "not in the container engine's network namespace" in str(node.seen()),
+                    "no refusal",
+                )
 
         in_network_of(elsewhere, act)

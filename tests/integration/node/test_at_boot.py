@@ -219,7 +219,7 @@ def test_a_device_that_was_removed_joins_again_and_gets_docker_with_its_new_toke
     device.until("systemctl is-failed swarmlet")
     removed = device.run("sh", stdin=cluster.line(), check=False)
     assert (removed.code, "SWL-207" in removed.text) == (4, True), removed.text
-    assert "its service is removed" in device.run("swarmlet leave").text
+    assert "removed the system service" in device.run("swarmlet leave").text
     find = f"swarmlet discover-and-join --at-boot --token-file - --cluster {HOST}:{cluster.port}"
     print(device.run(find, stdin=cluster.token("--allow", "docker")).text)
     assert device.run("swarmlet join --at-boot").last_line.startswith("nothing was changed")
@@ -245,13 +245,13 @@ def test_a_service_takes_over_a_running_agent_with_its_directory_and_settings(bo
         "run", "--name", "work", "--volume", "data:data", "--", "/bin/sh", "-c", "date >data/day; sleep 86399"
     )
     device.until("ls '/srv/my node'/volumes/*/*/data/day")
-    assert "takes over" in device.run("/download/swarmlet-x86_64 join --at-boot").text
+    assert "replacing the running agent" in device.run("/download/swarmlet-x86_64 join --at-boot").text
     device.power_cycle()
     device.until(CONNECTED)
     status = json.loads(device.run("swarmlet status -o json 2>/dev/null").text)
     assert (status["data_dir"], status["limits"]) == ("/srv/my node", {"memory_mb": 200, "cpu_cores": 0.5})
     assert cluster.nodes() == ["device"]
-    assert "kept the volumes that hold data: data of work" in device.run("swarmlet leave --uninstall").text
+    assert "kept the volumes that contain data: data of work" in device.run("swarmlet leave --uninstall").text
     assert device.run("ls '/srv/my node'").text.split() == ["volumes", "volumes-known"]
 
 
@@ -275,8 +275,8 @@ def test_the_cluster_of_root_comes_back_and_can_be_stopped_and_removed(boot, fil
     assert "sudo stratoswarm up" in device.run("stratoswarm up --at-boot", user=USER, check=False).text
     assert "SWL-332" in device.run("swarmlet join --at-boot", check=False).text
     assert "it starts at every boot" in device.run("stratoswarm down").text
-    assert "systemd keeps it running" in device.run("stratoswarm up").last_line
-    assert "does not start at boot any more" in device.run("stratoswarm down --not-at-boot").text
+    assert "systemd keeps the cluster running" in device.run("stratoswarm up").last_line
+    assert "no longer starts at boot" in device.run("stratoswarm down --not-at-boot").text
     assert device.run("find /etc -name '*swarm*'; pgrep -f 'swar[m]'; true").text.count("/etc") == 0
     assert "stratoswarm up --at-boot" in device.run("stratoswarm up -d").last_line
 
@@ -285,7 +285,7 @@ def test_a_coordinator_without_a_node_runs_as_its_own_user(boot, files):
     device = boot(roots.debian(13), 13)
     download(device, files, "stratoswarm")
     device.run("/download/stratoswarm up -d --no-node --port 7000")
-    assert "takes over" in device.run("/download/stratoswarm up --at-boot").text
+    assert "replacing the running cluster" in device.run("/download/stratoswarm up --at-boot").text
     device.power_cycle()
     assert "0.0.0.0:7000" in device.until("stratoswarm cluster status").text
     assert device.run("ps -o user= -p $(cat /var/lib/stratoswarm/coordinator.lock)").text.strip() != "root"
@@ -332,7 +332,7 @@ def test_the_units_of_the_install_script_are_taken_over(boot, cluster, files):
     )
     identity = device.until("stratoswarm cluster status | grep ^key").text
     device.run("/download/swarmlet-x86_64 join --at-boot; systemctl stop stratoswarm")
-    assert "systemd keeps it running" in device.run("stratoswarm up").last_line
+    assert "systemd keeps the cluster running" in device.run("stratoswarm up").last_line
     device.run("stratoswarm up --at-boot --second-port 7443")
     device.power_cycle()
     device.until(CONNECTED)
@@ -378,7 +378,7 @@ def test_a_unit_takes_updates_through_a_power_cut_and_goes_back_from_a_broken_on
 
         programs.offer(agents, signer, "0.9.1", "crashes")
         cluster.ask("nodes", "update", "--detach")
-        device.until(f"grep 'exit code 3' {state}", 600)
+        device.until(f"grep 'exited with code 3' {state}", 600)
         is_the_service("0.9.0")
 
         programs.offer(agents, signer, "0.9.2")

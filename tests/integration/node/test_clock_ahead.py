@@ -66,7 +66,7 @@ def test_starts_with_a_clock_far_ahead_are_told_and_change_nothing(world: Clocks
     for ahead in ("+61d", "+400d", "+12y"):
         world.restart_coordinator(ahead)
         said = world.stratoswarm("cluster", "status").stderr
-        assert "later than the last record of this cluster" in said
+        assert "later than the cluster's last recorded activity" in said
         assert "--accept-clock" in said
         is_back(world, "pi")
     is_whole(world)
@@ -95,7 +95,7 @@ def test_accepting_the_clock_mends_what_a_released_version_left(
     def was_told() -> bool:
         # By 400 days its certificate is over for too long to be renewed.
         trouble = str(local.send_command(str(world.directory / "old"), local.Command("status"), 10))
-        return "certificate renewed" in agent.output or "it refused this node for now" in trouble
+        return "certificate renewed" in agent.output or "the coordinator refused this node for now" in trouble
 
     eventually(was_told, "the member being told the wrong time", 90)
     world.of_cluster = TODAY
@@ -115,7 +115,7 @@ def test_a_clock_that_jumps_ahead_while_the_coordinator_runs_is_followed_once_a_
     before = now_ms(world)
     world.believe("coordinator", "+400d")
     assert now_ms(world) < before + DAY_MS
-    assert "later than the last record of this cluster" in world.stratoswarm("nodes", "ls").stderr
+    assert "later than the cluster's last recorded activity" in world.stratoswarm("nodes", "ls").stderr
     is_back(world, "pi")
     world.synchronise(on=True)
     assert now_ms(world) > before + 399 * DAY_MS

@@ -65,7 +65,10 @@ def test_t6_a_device_joins_whatever_its_clock_says(world: Clocks) -> None:
         world.wait_state(name, "ready")
     says = {one.log.stem: one.output for one in world.running}
     assert "clock skew 56 y" in says["y1970"]
-    assert "by this device's clock the token expired 11 y ago; the cluster's clock decides" in says["y2038"]
+    assert (
+        "according to this device's clock the token expired 11 y ago;"
+        " trying anyway, because only the cluster's clock counts" in says["y2038"]
+    )
     for name in ("y1970", "behind", "ahead"):
         assert "expired" not in says[name]
 

@@ -131,7 +131,7 @@ def test_a_full_or_read_only_disk_is_told_before_the_token_is_spent_and_a_member
         comes_back(cluster, disk)
         # Leaving must remove what is on the disk: that cannot be, and is said; once it can, it is done.
         said = refused(cluster.swarmlet("leave", "--data-dir", str(disk)), "SWL-310", 1)
-        assert "the cluster was told that this node leaves" in said
+        assert "the cluster was notified that this node is leaving" in said
         assert "read-only file system" in said
         remount(disk, "rw")
         assert cluster.swarmlet("leave", "--data-dir", str(disk)).returncode == 0
@@ -412,7 +412,7 @@ def fill_up_and_recover(world: World, disk: Path) -> None:
         "newcomer.log",
         SWARM_NODE_NAME="newcomer",
     )
-    eventually(lambda: "asking again" in newcomer.output, "the newcomer being told to wait")
+    eventually(lambda: "the cluster is busy; retrying" in newcomer.output, "the newcomer being told to wait")
     assert world.coordinator is not None
     world.coordinator.kill()
     world.start_coordinator()  # also with no byte free

@@ -102,7 +102,7 @@ def test_devices_join_across_hosts_and_only_from_where_their_token_allows(
         ]
     )
     done = subprocess.run(elsewhere, capture_output=True, text=True, timeout=60, check=False)
-    assert f"does not admit devices from the address {hosts.hosts['b'].address}" in refused(
+    assert f"does not allow devices to join from the address {hosts.hosts['b'].address}" in refused(
         done, "SWL-107", 4
     )  # T7
 

@@ -74,7 +74,7 @@ def test_two_with_one_address_are_members_without_udp_and_take_nobody_out(street
         eventually(
             lambda name=name: street.peers(name).get("udp") is False, f"{name} without UDP", PATIENCE_S
         )
-        (told,) = re.findall(r"members cannot reach this node by UDP: [^\"]+", street.logs(name))
+        (told,) = re.findall(r"other nodes cannot reach this node by UDP: [^\"]+", street.logs(name))
         assert told.endswith(
             f"sees this node at {street.router.address}, which is not an address of this device (NAT?)"
         )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import socket
 import threading
 import time
@@ -135,4 +136,6 @@ def test_a_replica_says_how_much_of_its_file_is_here(world: World, tmp_path: Pat
     world.device("pi-1", token=world.token())
     world.wait_state("pi-1", "ready")
     world.stratoswarm_ok("run", "--name", "slow", "--file", str(big), "--detach", "--", "test", "-s", "big")
-    eventually(lambda: "MB of big are here" in world.stratoswarm_ok("ps"), "its progress", 30)
+    eventually(
+        lambda: re.search(r"downloaded \d+ of \d+ MB of big", world.stratoswarm_ok("ps")), "its progress", 30
+    )

@@ -195,7 +195,7 @@ def test_a_user_who_may_not_read_the_program_is_not_become(bench: Bench, tmp_pat
         f"sys.exit(main({JOIN}))"
     )
     agent = bench.start(before=(sys.executable, "-c", program), binds={"/closed": closed})
-    assert "may not read /closed/swarmlet/config/drop_privileges.py" in failed(agent, "SWL-312")
+    assert "cannot read /closed/swarmlet/config/drop_privileges.py" in failed(agent, "SWL-312")
 
 
 def test_a_user_who_may_not_read_the_interpreter_is_not_become(bench: Bench, tmp_path: Path) -> None:
@@ -208,14 +208,14 @@ def test_a_user_who_may_not_read_the_interpreter_is_not_become(bench: Bench, tmp
         f"sys.exit(main({JOIN}))"
     )
     agent = bench.start(before=(sys.executable, "-c", program), binds={"/closed": closed})
-    assert "may not read /closed/os.py, which is the Python it runs in" in failed(agent, "SWL-312")
+    assert "cannot read /closed/os.py, which is its Python installation" in failed(agent, "SWL-312")
 
 
 def test_a_link_in_place_of_the_directory_is_refused(bench: Bench, tmp_path: Path) -> None:
     (bench.data / "etc").mkdir()
     (bench.data / "link").symlink_to("etc")
     said = failed(bench.start(*JOIN, env={"SWARM_DATA_DIR": "/data/link"}), "SWL-301")
-    assert "it is a link" in said
+    assert "is a symbolic link" in said
     assert (bench.data / "etc").stat().st_uid == 0
 
 
@@ -294,8 +294,10 @@ class Socket(NamedTuple):
 
 SOCKETS = {
     "usable": Socket("1.47", 998, 0o660, "998", None),
-    "of group 0": Socket("1.47", 0, 0o660, "0", "keeps group 0"),
-    "root's alone": Socket("1.47", 998, 0o600, "", "user 10001 may not use /var/run/docker.sock"),
+    "of group 0": Socket("1.47", 0, 0o660, "0", "stays in group 0"),
+    "root's alone": Socket(
+        "1.47", 998, 0o600, "", "user 10001 has no permission to use /var/run/docker.sock"
+    ),
     "too old": Socket("1.21", 998, 0o660, "998", "is too old: API 1.30 or newer is needed"),
 }
 
@@ -339,7 +341,7 @@ def test_an_identity_that_will_be_lost_is_told_loudly_and_in_status(bench: Bench
     [warning] = [line for line in agent.output.splitlines() if line.startswith("warning: /data")]
     assert expected in warning
     assert "identity will be lost" in warning
-    assert warning.endswith("fix: run it with  -v /opt/swarmlet:/data")
+    assert warning.endswith("fix: start the container with  -v /opt/swarmlet:/data")
     assert expected in agent.run("status", env=IMAGE).stderr
 
 
@@ -349,7 +351,10 @@ def test_a_volume_is_not_complained_about(bench: Bench) -> None:
 
 def test_a_root_that_is_read_only_without_a_volume_is_told_with_the_volume(bench: Bench) -> None:
     said = failed(bench.start(*JOIN, volume=False, marked=True), "SWL-301")
-    assert "read-only file system, and it is not a volume: run it with  -v /opt/swarmlet:/data" in said
+    assert (
+        "read-only file system, and it is not a volume: start the container with  -v /opt/swarmlet:/data"
+        in said
+    )
 
 
 # ---- a bare system
@@ -449,7 +454,7 @@ def test_health_of_a_device_that_joins_is_no_reason_to_restart_it(bench: Bench, 
     bench.says(agent, "[1/6]")
     done = agent.run("health", env=IMAGE)
     assert done.returncode == 0, done.stderr
-    assert "it is starting or joining the cluster" in done.stdout
+    assert "the agent is starting or joining the cluster" in done.stdout
 
 
 def test_health_of_an_agent_that_hangs_or_is_gone_is_1(bench: Bench) -> None:

@@ -175,7 +175,9 @@ def test_work_starts_again_when_its_device_comes_back_as_another_file(garden: Ga
         world.stratoswarm_ok("run", "--name", "once", *words)
         stick.unlink()
         stick.symlink_to("/dev/full")
-        remark = "stick was plugged in again, as /dev/full, and this run keeps the old file"
+        remark = (
+            "stick was plugged in again, as /dev/full, but the running workload still has the old device file"
+        )
         eventually(lambda: remark in world.stratoswarm("why", "once").stdout, "the remark")
         eventually(
             lambda: "/dev/full" in world.stratoswarm("logs", "replugged").stdout.split(), "the next start"

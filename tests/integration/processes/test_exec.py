@@ -139,7 +139,7 @@ def test_the_end_of_the_replica_is_said(cluster: World, how: str) -> None:
     _, said = asked.communicate(timeout=30)
     assert asked.returncode == 3
     assert "SWL-526" in said
-    assert {"stop": "the replica that it ran in ended", "agent": "connection"}[how] in said
+    assert {"stop": "the replica exited", "agent": "connection"}[how] in said
 
 
 def test_it_is_off_unless_the_owner_of_the_node_allows_it(world: World) -> None:

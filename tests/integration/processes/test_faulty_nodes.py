@@ -61,7 +61,7 @@ def test_an_agent_of_root_that_may_not_change_the_user_says_so_before_any_work(w
     agent = world.device("bad", token=world.token())
     world.of_devices = TODAY
     eventually(lambda: "cannot-start" in world.stratoswarm_ok("nodes", "ls"), "the report")
-    line = "runs as root without CAP_SETUID, so it can start no process"
+    line = "runs as root without CAP_SETUID, so it cannot start processes"
     assert f"{line}.  fix: " in agent.output
     assert line in doctor(world)
     world.stratoswarm_ok("run", "-d", "--name", "a", "--", "sleep", "600")

@@ -52,7 +52,9 @@ def test_each_replica_opens_its_own_card_alone_and_waits_for_one(
             said = [await node.until_said(".\n", f"w.{number}.1") for number in range(3)]
             assert (said[0], sorted(said[1:])) == (".\n", ["0.\n", "1.\n"])
             await node.run(none, first, other, late)
-            await node.until(lambda: "0 of 2 free" in str(node.seen("w.3.1")), "it did not say why it waits")
+            await node.until(
+                lambda: "0 of 2 are free" in str(node.seen("w.3.1")), "it did not say why it waits"
+            )
             await node.run(none, other, late)
             assert await node.until_said(".\n", "w.3.1") == said[1]
 

@@ -72,8 +72,8 @@ def test_a_service_that_answers_is_well_and_one_that_stops_answering_well_starts
         assert well.healthy_ms > well.since_ms
         await node.until(lambda: (one := node.seen()) is not None and one.restarts == 1, "it goes on")
         reasons = [one.reason for one in told]
-        assert "health check failed 3 times: GET /healthz answered 500" in reasons
-        assert any(one.endswith("answered 500; starts again in 1 s") for one in reasons)
+        assert "health check failed 3 times: GET /healthz returned status 500" in reasons
+        assert any(one.endswith("returned status 500; starts again in 1 s") for one in reasons)
         assert len({one.sequence for one in told if one.healthy_ms is not None}) == 1
         assert (await until_well(node)).restarts == 1
         await node.until_said("asked GET /healthz HTTP/1.1")
@@ -90,7 +90,7 @@ def test_a_check_that_only_tells_restarts_nothing(tmp_path: Path, program: str) 
         last = node.seen()
         assert last is not None
         assert (last.state, last.restarts) == (State.RUNNING, 0)
-        assert last.reason == "health check failed 3 times: GET /healthz answered 500"
+        assert last.reason == "health check failed 3 times: GET /healthz returned status 500"
 
     play(tmp_path, act)
 
@@ -101,7 +101,8 @@ def test_a_task_that_never_answers_has_failed_and_says_what_was_asked(tmp_path: 
         await node.run(assignment(command=(program, "sleep", "forever"), health=silent, port=21_999))
         last = await node.until_state(State.FAILED)
         assert (
-            last.reason == "health check failed 2 times: port 21999 took no connection (connection refused)"
+            last.reason
+            == "health check failed 2 times: port 21999 did not accept the connection (connection refused)"
         )
 
     play(tmp_path, act)
@@ -113,7 +114,7 @@ def test_a_program_that_takes_a_question_and_says_nothing_is_not_well(tmp_path: 
             asked = check(http="/", port=mute.getsockname()[1], timeout_s=0.2, start_s=0.0, retries=1)
             await node.run(assignment(command=("/bin/sleep", "60"), health=asked))
             last = await node.until_state(State.FAILED)
-        assert last.reason == "health check failed: GET / did not answer within 0.2 s"
+        assert last.reason == "health check failed: GET / did not respond within 0.2 s"
 
     play(tmp_path, act)
 
@@ -152,7 +153,7 @@ def test_a_port_that_is_taken_is_a_failure_that_names_it(tmp_path: Path, program
                 service(program, "serve", "9", name="s.0.1", workload="s", port=port, health=check(tcp=True)),
             )
             last = await node.until_state(State.FAILED)
-            assert last.reason.startswith(f"SWL-304: port {port} is taken by ")
+            assert last.reason.startswith(f"SWL-304: port {port} is in use by ")
             assert last.reason.endswith(f"(process {os.getpid()})")
             waiting = await node.until_state(State.PREPARING, "s.0.1")
             assert f"(process {os.getpid()}); is tried again" in waiting.reason
@@ -188,7 +189,7 @@ def test_a_command_that_takes_too_long_is_ended_and_its_replica_too(tmp_path: Pa
         slow = check(command=("/bin/sh", "-c", "sleep 61.25; true"), timeout_s=0.5, start_s=0.0, retries=2)
         await node.run(assignment(command=("/bin/sleep", "600"), health=slow))
         last = await node.until_state(State.FAILED)
-        assert last.reason == "health check failed 2 times: /bin/sh did not answer within 0.5 s"
+        assert last.reason == "health check failed 2 times: /bin/sh did not respond within 0.5 s"
         await node.until(lambda: not running("61.25"), "what was asked goes on")
 
     play(tmp_path, act)
@@ -288,6 +289,6 @@ def test_a_container_is_started_again_when_its_own_command_says_that_it_is_ill(
         lacks = await node.until_state(State.FAILED, "m.0.1")
         assert lacks.reason.startswith("health check failed: /nope ")
         late = await node.until_state(State.FAILED, "s.0.1")
-        assert late.reason == "health check failed 2 times: /probe did not answer within 0.5 s"
+        assert late.reason == "health check failed 2 times: /probe did not respond within 0.5 s"
 
     play(tmp_path, act, uid=uid, engine="auto")

@@ -206,7 +206,7 @@ def test_a_node_that_does_not_answer_is_named_by_whatever_asks_it(world: World) 
             agent.send_signal(signal.SIGCONT)
     for words, done in zip(asking, answers, strict=True):
         assert done.returncode == 3, (words, done.stderr)
-        assert "it does not answer" in done.stderr, words
+        assert "the node is not responding" in done.stderr, words
         assert "next: stratoswarm nodes inspect " in done.stderr, words
     assert "away" in known.stderr or "does not answer: this is what" in known.stderr
 

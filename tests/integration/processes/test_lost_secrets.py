@@ -45,7 +45,7 @@ def test_a_service_starts_again_and_a_job_is_told(
             folder = (await node.until_said("canary")).splitlines()[0]
             await node.until(lambda: "running" in str(node.seen()), "it did not run")
             shutil.rmtree(Path(folder).parent)
-            wanted = b"enable-linger" if restart is RestartPolicy.NEVER else b"started again.*canary"
+            wanted = b"enable-linger" if restart is RestartPolicy.NEVER else b"restarted.*canary"
             seen = b""
             async with aclosing(node.supervisor.output("w.0.1", Range(follow=True), lines=True)) as parts:
                 while not re.search(wanted, seen, re.DOTALL):

@@ -54,7 +54,7 @@ def test_a_child_in_a_session_of_its_own_counts_for_its_workload(tmp_path: Path)
     async def act() -> None:
         async with workload_node(tmp_path / "data", engine="off") as node:
             await node.run(program(0, f"os.fork() or os.setsid(); {TAKE}; {HOLD}", 100))
-            await node.until(lambda: "asked for 100 MB" in str(node.seen()), "it went on")
+            await node.until(lambda: "requested only 100 MB" in str(node.seen()), "it went on")
 
     asyncio.run(act())
 

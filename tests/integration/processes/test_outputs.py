@@ -79,7 +79,7 @@ def test_the_command_line_copies_files_and_folders_of_a_failed_task_and_names_wh
     assert [(tmp_path / name).read_text() for name in ("out/deep/a", "out/b", "last")] == ["1\n"] * 3
     assert ((tmp_path / "out/b").is_symlink(), (tmp_path / "last").is_symlink()) == (True, False)
     done = world.stratoswarm("cp", "half:", str(tmp_path / "all"))
-    assert (done.returncode, "never: the task did not write it" in done.stderr) == (1, True)
+    assert (done.returncode, "never: the task did not create it" in done.stderr) == (1, True)
     assert sorted(path.name for path in (tmp_path / "all").iterdir()) == ["last", "out"]
     assert "the output never is not kept" in world.stratoswarm_ok("logs", "half")
     assert "--outputs PATH" in world.stratoswarm("run", "--output", "model.pt", "--", "true").stderr
@@ -95,7 +95,7 @@ def test_a_program_downloads_all_outputs_and_hears_of_missing_ones(
     swarm.run(sh("mkdir out; echo 1 >out/a; echo 2 >b"), outputs=["out", "b"]).download(".", "all")
     assert sorted(map(str, Path().rglob("*"))) == ["all", "all/b", "all/out", "all/out/a"]
     assert list(swarm.run(["echo", "hi"], outputs=["never"]).logs()) == ["hi"]
-    assert "the output never is not kept: the task did not write it" in caplog.text
+    assert "the output never is not kept: the task did not create it" in caplog.text
 
 
 def test_a_short_task_without_outputs_says_that_it_keeps_none(world: World, tmp_path: Path) -> None:
@@ -126,9 +126,9 @@ def test_no_link_leads_the_agent_to_files_that_are_not_the_tasks(
         (out / "hard").hardlink_to(private / "key")
     (out.parent / "go").touch()
     for path in ("file", "folder/key", "up", "out/link", "out/link/key"):
-        assert "a link leads out" in refusal(lambda: job.download(path), Code.OUTPUT_NOT_KEPT)  # noqa: B023
+        assert "a link points outside" in refusal(lambda: job.download(path), Code.OUTPUT_NOT_KEPT)  # noqa: B023
     assert "only its outputs" in refusal(lambda: job.download("out/../../about.json"), Code.OUTPUT_NOT_KEPT)
-    assert "out/pipe: it is neither" in refusal(lambda: job.download("out"), Code.COPY_FAILED)
+    assert "out/pipe: the path is neither" in refusal(lambda: job.download("out"), Code.COPY_FAILED)
     assert [(path.name, path.is_symlink()) for path in Path("out").iterdir()] == [("link", True)]
 
 
@@ -180,7 +180,7 @@ def test_outputs_outlive_their_agent_and_go_when_they_expire_or_work_needs_the_r
     newest = swarm.run(write, outputs=["data"], constraints=here)
     assert newest.wait() == 0
     eventually(lambda: len(list(results.glob("*/files/data"))) == 2, "the oldest outputs going")
-    assert "evicted" in refusal(lambda: old.download("data"), Code.OUTPUTS_GONE)
+    assert "newer workloads needed the space" in refusal(lambda: old.download("data"), Code.OUTPUTS_GONE)
     time.sleep(max(0, expiry - time.monotonic()))
     assert "expired at" in refusal(lambda: brief.download("data"), Code.OUTPUTS_GONE)
     newer.download("data")
@@ -206,7 +206,7 @@ def test_a_container_without_a_shell_has_outputs_but_not_what_the_node_mounts(
         assert (job.wait(), Path("out/model").stat().st_size) == (4, 2_000_000)
         job.download("/tmp/last")
         assert not Path("last").is_symlink()
-        assert "did not write" in refusal(lambda: job.download("never"), Code.OUTPUT_NOT_KEPT)
-        assert "has mounted it" in refusal(lambda: job.download("up/key"), Code.OUTPUT_NOT_KEPT)
-        assert "has mounted it" in refusal(lambda: job.download("/etc/app"), Code.COPY_FAILED)
+        assert "did not create" in refusal(lambda: job.download("never"), Code.OUTPUT_NOT_KEPT)
+        assert "is a mount" in refusal(lambda: job.download("up/key"), Code.OUTPUT_NOT_KEPT)
+        assert "is a mount" in refusal(lambda: job.download("/etc/app"), Code.COPY_FAILED)
         assert list(Path("app").iterdir()) == []

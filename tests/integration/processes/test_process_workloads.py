@@ -187,7 +187,7 @@ def test_what_every_user_may_read_outside_of_the_system_is_closed_too(tmp_path: 
     async def act(node: WorkloadNode) -> None:
         await node.run(shell(f"cat {beside}"))
         last = await node.until_state(State.FAILED)
-        assert last.reason == f"exit code 1; workloads may read {beside} only with SWARM_READABLE_DIRS"
+        assert last.reason == f"exit code 1; workloads can read {beside} only if it is in SWARM_READABLE_DIRS"
         assert "somebody's notes" not in await node.output()
 
     play(tmp_path, act)

@@ -117,5 +117,8 @@ def test_a_program_in_a_virtual_environment_of_a_home_runs_with_all_of_it(home: 
 
 def test_what_a_command_names_and_may_not_read_is_told_with_what_lends_it(home: Home) -> None:
     _, reason = home.said("closed", "cat", f"{home.directory}/diary")
-    assert reason == f"exit code 1; workloads may read {home.directory}/diary only with SWARM_READABLE_DIRS"
+    assert (
+        reason
+        == f"exit code 1; workloads can read {home.directory}/diary only if it is in SWARM_READABLE_DIRS"
+    )
     assert home.said("open", "cat", f"{home.directory}/lent/script.py") == ("print('lent')", "exit code 0")

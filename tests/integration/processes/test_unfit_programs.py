@@ -33,8 +33,8 @@ def said(world: World, program: Path) -> str:
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
-        pytest.param(b"MZ\x90\0" + bytes(200), "was made for Windows", id="windows"),
-        pytest.param(b"\xcf\xfa\xed\xfe" + bytes(200), "was made for macOS", id="macos"),
+        pytest.param(b"MZ\x90\0" + bytes(200), "is a Windows program", id="windows"),
+        pytest.param(b"\xcf\xfa\xed\xfe" + bytes(200), "is a macOS program", id="macos"),
         pytest.param(TRUE[:18] + b"\x08\0" + TRUE[20:], "was built for the MIPS architecture", id="mips"),
         pytest.param(b"#!/usr/bin/env nodejs99\n", "this node has no nodejs99", id="env"),
         pytest.param(b"#!/usr/bin/env sh\r\necho\r\n", "has Windows line endings", id="env-crlf"),

@@ -112,7 +112,7 @@ def test_each_kind_of_failure_takes_the_place_of_its_result_on_request(swarm: Sw
     ]  # fmt: skip
     assert "more than 1 GB" in failures[3].what
     assert "outputs=" in failures[3].next
-    assert "input 5 of act lost its worker 3 times" in failures[4].what
+    assert "input 5 of act was lost 3 times" in failures[4].what
     assert "SIGSEGV" in failures[4].what
     assert "requirements=" in missing.__notes__[-1]
 
@@ -226,7 +226,10 @@ def test_a_download_without_the_right_to_exec_advises_outputs(swarm: Swarm) -> N
 def test_an_initializer_that_fails_ends_the_calls_with_its_own_exception(swarm: Swarm) -> None:
     with pytest.raises(ZeroDivisionError):
         list(swarm.map(abs, range(5), initializer=lambda: 1 / 0, return_exceptions=True))
-    assert "the initializer lost its worker" in failure_of(swarm.map(abs, [1], initializer=os.abort)).what
+    assert (
+        "the worker that ran the initializer was lost"
+        in failure_of(swarm.map(abs, [1], initializer=os.abort)).what
+    )
 
 
 def test_each_asks_every_node_and_unpickles_nothing(swarm: Swarm, tmp_path: Path) -> None:

@@ -267,7 +267,7 @@ def test_a_dead_first_address_costs_nothing_but_a_note(tmp_path):
 
     code, steps, dead = scenario(work)
     assert code == 0
-    assert steps.notes[0] == f"{dead}: nothing listens there"
+    assert steps.notes[0] == f"{dead}: connection refused"
 
 
 def test_an_unwritable_directory_is_found_before_the_token_is_spent(tmp_path):
@@ -519,7 +519,7 @@ def test_a_leave_whose_identity_stays_on_a_read_only_disk_tells_what_changed(tmp
 
     told, leaves = scenario(work)
     assert len(leaves) == 1
-    assert "the cluster was told that this node leaves" in told.what
+    assert "the cluster was notified that this node is leaving" in told.what
     assert "read-only file system" in told.what
     assert "swarmlet leave" in told.next
 
@@ -650,8 +650,8 @@ def test_a_member_says_which_interface_it_waits_for(tmp_path):
 
     connection, code = scenario(work)
     assert (connection.code, code) == ("SWL-404", 0)
-    assert connection.why.startswith("the network interface nosuch0 is not here; ")
-    assert connection.why.endswith("the agent waits for it")
+    assert connection.why.startswith("the network interface nosuch0 does not exist; ")
+    assert connection.why.endswith("the agent keeps retrying")
 
 
 def test_a_member_that_may_go_nowhere_without_tls_says_so_at_its_start(tmp_path, monkeypatch):

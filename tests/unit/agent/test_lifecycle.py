@@ -16,4 +16,4 @@ async def test_an_agent_says_once_what_told_it_to_end(caplog: pytest.LogCaptureF
     signals._stop(signal.SIGTERM)
     signals._stop(signal.SIGINT)
     assert signals.stopped.is_set()
-    assert [(one.message, one.signal) for one in caplog.records] == [("told to end", "SIGTERM")]  # type: ignore[attr-defined]
+    assert [(one.message, one.signal) for one in caplog.records] == [("received a signal to stop", "SIGTERM")]  # type: ignore[attr-defined]

@@ -14,9 +14,9 @@ from swarmlet.config.load import NODE, load
     ("lent", "why"),
     [
         ("none", "{}/none, which does not exist"),
-        ("home:{0}/lent", "{0}/home:{0}/lent, which does not exist; commas stand between directories"),
-        ("home", "{}/home, which holds this agent's data"),
-        ("home/state", "{}/home/state, which holds this agent's data"),
+        ("home:{0}/lent", "{0}/home:{0}/lent, which does not exist; separate directories with commas"),
+        ("home", "{}/home, which workloads cannot list because the agent's data is inside it"),
+        ("home/state", "{}/home/state, which workloads cannot list because the agent's data is inside it"),
     ],
 )
 def test_a_directory_that_workloads_cannot_read_although_it_is_lent_is_named(
@@ -28,4 +28,4 @@ def test_a_directory_that_workloads_cannot_read_although_it_is_lent_is_named(
     settings = {"SWARM_READABLE_DIRS": given, "SWARM_DATA_DIR": f"{tmp_path}/home/state"}
     told = [one for one in shortcomings(load(NODE, environ=settings).config) if "READABLE" in one]
     assert len(told) == 1
-    assert told[0].startswith(f"SWARM_READABLE_DIRS names {why.format(tmp_path)}")
+    assert told[0].startswith(f"SWARM_READABLE_DIRS contains {why.format(tmp_path)}")

@@ -33,7 +33,7 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     ["{}/etc", "/{}/etc", "{}/etc/", "{}/./etc", "{}/etc/../etc", "{}/link/etc", "{}//etc/tree/below/deep"],
 )
 def test_no_other_name_for_it_gives_it_away(system: Path, name: str) -> None:
-    with pytest.raises(SwarmletError, match="directory of the system") as refused:
+    with pytest.raises(SwarmletError, match="system directory") as refused:
         own(name.format(system.parent), AGENT)
     assert refused.value.code == "SWL-301"
     assert {one.lstat().st_uid for one in (system, *system.rglob("*"))} == {0}

@@ -86,7 +86,7 @@ def test_a_length_of_time_may_be_written_as_it_is_shown(text: str, seconds: int)
 
 @pytest.mark.parametrize("text", ["5", "soon", "1 month", "1.5h"])
 def test_what_is_no_length_of_time_is_told_with_one(text: str) -> None:
-    with pytest.raises(SwarmletError, match="is not a length of time"):
+    with pytest.raises(SwarmletError, match="is not a valid duration"):
         length_of_time(text)
 
 

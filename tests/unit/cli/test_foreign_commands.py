@@ -31,7 +31,7 @@ def refused(parser: Parser, *words: str) -> SwarmletError:
     ("words", "told"),
     [
         (("run", "--net", "bridge", "nginx"), "--network host"),
-        (("run", "--rm", "-it", "alpine", "sh"), "leave it out"),
+        (("run", "--rm", "-it", "alpine", "sh"), "omit this option"),
         (("run", "python3", "-i"), "stratoswarm run -- python3 -i  for a process"),
         (("attach", "lamp"), "stratoswarm logs -f NAME"),
         (("delete", "lamp"), "stratoswarm rm APP"),

@@ -63,7 +63,7 @@ def test_the_settings_shown_are_those_of_the_service(home, monkeypatch, capfd):
     assert node.main(["config", "show"]) == 0
     said = capfd.readouterr()
     assert "nas.example:7000" in said.out
-    assert f"{settings}, with which systemd runs the agent" in said.err
+    assert f"{settings}, which systemd passes to the agent" in said.err
 
 
 def test_the_node_of_a_plain_up_is_shown_while_the_user_has_no_other(home):
@@ -80,7 +80,7 @@ def test_a_user_is_sent_to_the_node_of_root(words, home, monkeypatch, capfd):
     monkeypatch.setattr(managers, "installed", lambda *_: None)
     monkeypatch.setattr(installed, "find", lambda _program: [installed.Found(f"{home}/roots", 0)])
     assert node.main(words) != 0
-    assert f"next: the same command with sudo, for the node in {home}/roots" in capfd.readouterr().err
+    assert f"next: run the same command with sudo, to use the node in {home}/roots" in capfd.readouterr().err
 
 
 def test_a_process_below_a_users_systemd_is_told_of_lingering(monkeypatch):

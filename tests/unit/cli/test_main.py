@@ -27,7 +27,7 @@ def test_a_relative_path_in_a_directory_that_was_removed_is_called_that(
     assert guarded([], run) == 2
     told = capsys.readouterr().err
     assert "SWL-400: the current directory no longer exists" in told
-    assert "begin the path with /" in told
+    assert "use an absolute path" in told
 
 
 @pytest.mark.parametrize(("encoding", "written"), [("ascii", b"B\\xfcro\n"), ("latin-1", b"B\xfcro\n")])

@@ -63,7 +63,7 @@ def test_a_line_of_a_broken_secret_may_begin_with_a_hyphen(text: str) -> None:
     for cut in range(len("swarm_user_"), len(text) - 2):
         args, _ = parse(cluster.build(), ["login", text[:cut], text[cut:], "--name", "home"])
         assert ("".join(args.invitation).replace(" ", ""), args.name) == (text, "home")
-    with pytest.raises(SwarmletError, match="does not know the option --nmae"):
+    with pytest.raises(SwarmletError, match="has no option --nmae"):
         parse(cluster.build(), ["login", text, "--nmae", "home"])
 
 
@@ -78,7 +78,7 @@ def test_a_token_without_its_option_is_not_repeated(words: list[str]) -> None:
 def test_an_unknown_sub_command_names_its_parent(parser: Parser) -> None:
     with pytest.raises(SwarmletError) as caught:
         parse(parser, ["nodes", "lst"])
-    assert "prog nodes does not know the command lst" in caught.value.what
+    assert "prog nodes has no command lst" in caught.value.what
 
 
 def test_a_missing_value_is_a_usage_error(parser: Parser) -> None:
@@ -103,7 +103,7 @@ def test_for_every_other_command_two_dashes_end_the_options(parser: Parser) -> N
     namespace, rest = parse(parser, ["show", "-o", "json", "--", "-x"])
     assert (namespace.which, rest) == ("-x", ())
     for words in (["show", "a", "--", "--output"], ["nodes", "ls", "--", "a"], ["nodes", "ls", "a"]):
-        with pytest.raises(SwarmletError, match=f"does not take the argument {words[-1]}"):
+        with pytest.raises(SwarmletError, match=f"does not accept the argument {words[-1]}"):
             parse(parser, words)
     assert parse(parser, ["nodes", "ls", "--"])[1] == ()
 
@@ -150,9 +150,9 @@ def test_a_command_without_its_dashes_is_told_of_them(words: list[str], hint: st
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["--versoin"], "does not know the option --versoin"),
-        (["--data-dir", "c", "nodes", "ls"], "--data-dir is before the command"),
-        (["nodes", "rm", "vm", "--bl"], "does not know the option --bl"),
+        (["--versoin"], "has no option --versoin"),
+        (["--data-dir", "c", "nodes", "ls"], "--data-dir must come after the command"),
+        (["nodes", "rm", "vm", "--bl"], "has no option --bl"),
     ],
 )
 def test_an_option_is_written_out_and_behind_its_command(words: list[str], said: str) -> None:
@@ -211,6 +211,6 @@ def test_an_option_between_arguments_still_needs_its_value_and_its_name() -> Non
     ("word", "option"), [("\u2013name", "--name"), ("\u2014e=A", "-e"), ("\u2013", "--")]
 )
 def test_a_dash_in_the_place_of_hyphens_is_named(word: str, option: str) -> None:
-    with pytest.raises(SwarmletError, match="begins with the dash") as caught:
+    with pytest.raises(SwarmletError, match="starts with the dash") as caught:
         parse(cluster.build(), ["run", word, "x"])
     assert caught.value.fields["hint"] == f"type it again:  {option}"

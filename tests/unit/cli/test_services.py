@@ -58,7 +58,7 @@ def test_typed_settings_change_those_of_the_running_process(tmp_path):
 
 
 def test_the_error_of_a_service_is_found_among_its_log_lines():
-    said = "error SWL-401: 1 setting(s) are wrong:\n  SWARM_API_PORT=x\n  next: swarmlet config show"
+    said = "error SWL-401: 1 setting(s) are invalid:\n  SWARM_API_PORT=x\n  next: swarmlet config show"
     assert at_boot.reason_in(f"Starting\n{said}\nMain process exited\n{said}") == said
 
 

@@ -63,7 +63,7 @@ def test_leaving_on_a_coordinator_names_the_way(home, capfd):
     leaving.uninstall(f"{home}/none", None, Renderer())
     said = capfd.readouterr().err
     assert f"stratoswarm down --uninstall --data-dir {home}/data" in said
-    assert "nothing of swarmlet" not in said
+    assert "found no swarmlet installation" not in said
 
 
 def test_the_refusal_of_a_second_cluster_says_how_to_drop_the_first(home):
@@ -89,14 +89,16 @@ def test_no_answer_leads_to_the_own_service_or_to_roots(home, monkeypatch):
     monkeypatch.setattr(other_clusters, "directory_of", lambda _manager: f"{home}/data")
     away = error("SWL-700", path=socket_of(f"{home}/data"), detail="nothing listens on it")
     monkeypatch.setattr(managers, "installed", lambda _program, of: None if of else service)
-    assert other_clusters.with_others(away).next.startswith("the same command with sudo")
+    assert other_clusters.with_others(away).next.startswith("run the same command with sudo")
     assert other_clusters.with_others(away, is_named=True) is away
     assert "creates a second one" in other_clusters.beside_roots_service()
     monkeypatch.setattr(managers, "installed", lambda _program, of: service if of else None)
     service.is_running = lambda: True
-    assert "may be restarting; its log:  tail it" in other_clusters.with_others(away).next
+    assert "may be restarting; to see its logs:  tail it" in other_clusters.with_others(away).next
     service.is_running = lambda: False
-    assert other_clusters.with_others(away).next.startswith("stratoswarm up  starts its service")
+    assert other_clusters.with_others(away).next.startswith(
+        "to start the stopped service, run  stratoswarm up;"
+    )
 
 
 @pytest.mark.parametrize(("name", "word"), [("SUDO_USER", "sudo "), ("DOAS_USER", "doas "), ("OTHER", "")])
@@ -124,11 +126,11 @@ def test_a_cluster_of_another_user_is_named_before_a_second_one_is_advised(home,
     found = [installed.Found(f"{home}/theirs", nobody.pw_uid)]
     monkeypatch.setattr(installed, "find", lambda name: found if name == "stratoswarm" else [])
     away = error("SWL-700", path=f"{home}/none/admin.sock", detail="the socket does not exist")
-    assert other_clusters.with_others(away).next.startswith("the same command as nobody")
-    assert other_clusters.beside_users().endswith("then each command as nobody")
+    assert other_clusters.with_others(away).next.startswith("run the same command as nobody")
+    assert other_clusters.beside_users().endswith("then run each command as nobody")
     monkeypatch.setenv("SUDO_USER", "nobody")
     monkeypatch.setattr(os, "geteuid", lambda: 0)
-    assert services.other_node(f"{home}/none").startswith("the same command without sudo")
+    assert services.other_node(f"{home}/none").startswith("run the same command without sudo")
 
 
 def test_roots_node_is_found_in_a_closed_directory_of_its_choice(tmp_path, monkeypatch):
@@ -144,7 +146,7 @@ def test_the_node_of_a_stopped_cluster_leads_to_the_clusters_service(home, monke
         services, "service_of", lambda name, _path: service if name == "stratoswarm" else None
     )
     advice = services.with_service(error("SWL-308", path=f"{home}/data/node")).next
-    assert "stratoswarm up --at-boot  starts its service" in advice
+    assert "to start the service, run  stratoswarm up --at-boot;" in advice
 
 
 def test_a_command_of_a_virtual_environment_says_how_the_shell_finds_it(monkeypatch):

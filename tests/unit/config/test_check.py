@@ -64,7 +64,7 @@ def test_an_address_without_a_port_gets_the_default():
 
 def test_two_settings_with_one_port_clash_unless_any_port_will_do():
     (problem,) = port_clashes({"api_port": 9090, "metrics_port": 9090}, "api_port", "metrics_port", "SWARM_")
-    assert str(problem) == "SWARM_METRICS_PORT=9090 (together): a port other than SWARM_API_PORT"
+    assert str(problem) == "SWARM_METRICS_PORT=9090 (together): must be a different port than SWARM_API_PORT"
     assert not port_clashes({"api_port": 0, "metrics_port": 0}, "api_port", "metrics_port", "SWARM_")
     assert not port_clashes({"api_port": 8080, "metrics_port": None}, "api_port", "metrics_port", "SWARM_")
     assert not port_clashes({}, "api_port", "metrics_port", "SWARM_")
@@ -72,5 +72,5 @@ def test_two_settings_with_one_port_clash_unless_any_port_will_do():
 
 def test_turning_tls_off_is_answered_with_what_really_happens() -> None:
     (warning,) = warnings_without_effect({"tls_enabled": False})
-    assert "the connection is TLS" in warning
+    assert "the connection always uses TLS" in warning
     assert warnings_without_effect({"tls_enabled": True, "log_export": "none"}) == ()

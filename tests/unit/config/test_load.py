@@ -88,15 +88,15 @@ def test_a_path_in_a_variable_is_the_one_that_was_meant(monkeypatch, written, me
 @pytest.mark.parametrize(
     ("written", "why"),
     [
-        ("$HOME/swarm", "the program does not replace $HOME"),
-        ("/srv/${NAME}/x", "the program does not replace ${NAME}"),
-        ("$(pwd)/x", "the program does not replace $(pwd)"),
-        ("data", "it would depend on the directory in which you start the program"),
-        ("./data", "it would depend on the directory in which you start the program"),
-        (r"C:\data", "it would depend on the directory in which you start the program"),
-        ("/data # the disk", "the comment would be part of the path"),
-        ('"/data', "it has no closing quotation mark"),
-        ("~nobody-has-this-name/x", "this machine does not know that home"),
+        ("$HOME/swarm", "$HOME is not expanded"),
+        ("/srv/${NAME}/x", "${NAME} is not expanded"),
+        ("$(pwd)/x", "$(pwd) is not expanded"),
+        ("data", "a relative path is not allowed"),
+        ("./data", "a relative path is not allowed"),
+        (r"C:\data", "a relative path is not allowed"),
+        ("/data # the disk", "the comment would become part of the path"),
+        ('"/data', "the value has no closing quotation mark"),
+        ("~nobody-has-this-name/x", "that home directory does not exist on this machine"),
     ],
 )
 def test_a_path_that_would_lead_elsewhere_is_refused_with_the_reason(written, why):
@@ -107,7 +107,9 @@ def test_a_path_that_would_lead_elsewhere_is_refused_with_the_reason(written, wh
 
 
 def test_a_path_that_is_empty_is_not_the_working_directory():
-    with pytest.raises(ConfigError, match=r"--data-dir= \(flag\): the path of a directory; it is empty"):
+    with pytest.raises(
+        ConfigError, match=r"--data-dir= \(flag\): must be the path of a directory; the value is empty"
+    ):
         load(NODE, {"data_dir": ""}, environ={})
 
 
@@ -135,9 +137,9 @@ def test_all_problems_of_all_sources_are_one_error(tmp_path):
 
 
 def test_ports_that_clash_are_one_of_the_problems():
-    with pytest.raises(ConfigError, match="a port other than SWARM_API_PORT"):
+    with pytest.raises(ConfigError, match="must be a different port than SWARM_API_PORT"):
         load(NODE, environ={"SWARM_METRICS_PORT": "8080"})
-    with pytest.raises(ConfigError, match="a port other than STRATOSWARM_PORT"):
+    with pytest.raises(ConfigError, match="must be a different port than STRATOSWARM_PORT"):
         load(CLUSTER, environ={"STRATOSWARM_SECOND_PORT": "7946"})
 
 
@@ -150,9 +152,9 @@ def test_log_export_to_the_cluster_is_taken():
 @pytest.mark.parametrize(
     ("content", "why"),
     [
-        (b"a = \n", "is not TOML: Invalid value (at line 1, column 5)"),
+        (b"a = \n", "is not valid TOML: Invalid value (at line 1, column 5)"),
         (b"\xff", "is not UTF-8 text"),
-        (b"#" * 70000, "has more than 65536 bytes"),
+        (b"#" * 70000, "is larger than 65536 bytes"),
         (b"a = " + b"[" * 30000, "is n"),
     ],
 )

@@ -93,7 +93,7 @@ def test_an_unknown_variable_far_from_any_setting_is_only_a_warning():
         SETTINGS, PREFIX, {"SWARM_FLAVOUR": "x", "SWARMLET_PROFILE": "release", "PATH": "/bin"}
     )
     assert source.problems == ()
-    assert source.warnings == ("SWARM_FLAVOUR is not a setting of this program and changes nothing",)
+    assert source.warnings == ("SWARM_FLAVOUR is not a setting of this program and is ignored",)
 
 
 def test_variables_that_kubernetes_makes_for_a_service_named_swarm_are_ignored():
@@ -144,7 +144,7 @@ def test_a_key_of_the_file_that_is_no_setting_is_a_problem():
 
 def test_a_section_of_the_file_is_told_to_be_none():
     (problem,) = from_table(SETTINGS, PREFIX, {"swarmlet": {"node_name": "x"}}, "/c.toml").problems
-    assert problem.hint == "settings have no sections: leave that line out"
+    assert problem.hint == "sections are not supported: remove that line"
 
 
 def test_a_value_of_the_file_keeps_its_type_through_the_same_parser():
@@ -160,7 +160,7 @@ def test_a_value_of_the_file_keeps_its_type_through_the_same_parser():
     assert found.values["max_cpu_cores"] == 1.5
     assert found.values["max_memory_mb"] == 512
     assert [problem.name for problem in found.problems] == ["node_name", "api_port"]
-    assert str(found.problems[1]).startswith("api_port=a huge number (/c.toml: api_port): a port")
+    assert str(found.problems[1]).startswith("api_port=a huge number (/c.toml: api_port): must be a port")
 
 
 def test_all_bad_values_are_told_at_once():

@@ -42,11 +42,11 @@ def test_each_path_keeps_one_name_of_its_own(paths: list[list[str]]) -> None:
 @pytest.mark.parametrize(
     ("wanted", "why"),
     [
-        (ListedFolder("config", "/srv/music"), "already means /srv/tv/config"),
-        (ListedFolder("", TV.path, read_only=True), "SWARM_FOLDERS has"),
+        (ListedFolder("config", "/srv/music"), "is already used for /srv/tv/config"),
+        (ListedFolder("", TV.path, read_only=True), "SWARM_FOLDERS already contains"),
         (ListedFolder("", "/var/lib/docker/x"), "cannot be shared"),
         (ListedFolder("My Films", "/srv/films"), "lowercase letters"),
-        (ListedFolder("", "/srv/a,b"), "has a comma"),
+        (ListedFolder("", "/srv/a,b"), "contains a comma"),
     ],
 )
 def test_what_would_mislead_is_refused(wanted: ListedFolder, why: str) -> None:

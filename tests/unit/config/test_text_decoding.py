@@ -30,13 +30,13 @@ def test_one_text_is_the_same_however_it_was_saved(saved_by: str, data: bytes) -
 
 
 def test_an_encoding_that_cannot_be_told_is_named_with_its_line() -> None:
-    with pytest.raises(UnclearError, match=r"is not UTF-8 text: line 2 .* Latin-1; save it as UTF-8"):
+    with pytest.raises(UnclearError, match=r"is not UTF-8 text: line 2 .* Latin-1; save the file as UTF-8"):
         text_of("a = 1\nb = 'käthe'\n".encode("latin-1"))
 
 
 def test_a_file_that_nobody_wrote_by_hand_is_not_read() -> None:
     assert text_of(b"x" * MOST_BYTES)
-    with pytest.raises(UnclearError, match="has more than 65536 bytes"):
+    with pytest.raises(UnclearError, match="is larger than 65536 bytes"):
         text_of(b"x" * (MOST_BYTES + 1))
 
 

@@ -68,7 +68,7 @@ def test_a_symbolic_link_as_kubernetes_makes_it_is_followed(tmp_path):
     opened = open_token_file(str(tmp_path / "token"))
     os.close(opened.fd)
     assert opened.warnings == (
-        f"the token file {tmp_path}/token can be read by other users; to stop that: chmod go-r",
+        f"the token file {tmp_path}/token can be read by other users; to fix that: chmod go-r",
     )
 
 

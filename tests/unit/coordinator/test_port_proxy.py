@@ -170,6 +170,6 @@ async def test_past_its_share_of_a_node_a_port_takes_the_next_node_and_then_refu
         "pi": {80: 8, 81: 1},
         "desk": {80: 16},
     }
-    assert caplog.messages.count("a published port refuses connections") == 1
+    assert caplog.messages.count("a published port is refusing connections") == 1
     await cancel_all(held)
     assert connections.shares == {}

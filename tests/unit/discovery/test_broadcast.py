@@ -43,11 +43,11 @@ def test_an_answer_is_told_with_what_it_says(asking):
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        ({"data": b"junk"}, "no answer of ours"),
-        ({"data": discovery_datagrams.write_answer(bytes(16), SAID)}, "no answer of ours"),
-        ({"hops": 63}, "not from this link"),
-        ({"host": "8.8.8.8"}, "not from this link"),
-        ({"interface": "wlan0"}, "not from this link"),
+        ({"data": b"junk"}, "not a StratoSwarm response"),
+        ({"data": discovery_datagrams.write_answer(bytes(16), SAID)}, "not a StratoSwarm response"),
+        ({"hops": 63}, "not from the local network"),
+        ({"host": "8.8.8.8"}, "not from the local network"),
+        ({"interface": "wlan0"}, "not from the local network"),
     ],
 )
 def test_every_other_datagram_is_counted_and_told_to_nobody(asking, change, reason):

@@ -150,7 +150,7 @@ def test_without_a_key_to_look_for_every_cluster_is_shown_with_its_own():
     assert {one.key for one in view.found} == {f"SHA256:{town.pin.hex()}" for town in (CLUSTER, OTHER)}
     assert {one.trusted for one in view.found} == {None}
     lie = next(one for one in view.found if one.ways == (BROADCAST,))
-    assert lie.problem == "it has another key than the announcement said"
+    assert lie.problem == "the server's key differs from the announced key"
     assert [one.problem for one in view.found if one.ways == (MDNS,)] == [""]
 
 
@@ -168,11 +168,14 @@ def test_another_cluster_is_told_apart_and_what_is_no_cluster_is_said():
 
     outcome, ways = asyncio.run(run())
     view = report(outcome, ways, seconds=1.5, bridged=False)
-    assert [(one.trusted, one.problem) for one in view.found] == [(False, "it has another key")]
+    assert [(one.trusted, one.problem) for one in view.found] == [
+        (False, "the server has a different cluster key")
+    ]
     assert view.usable == ()
-    problems = sorted(one.problem for one in view.unreached)
-    assert problems[0] == "nothing listens there"
-    assert problems[1].startswith(("the name has no address", "no name server answered"))
+    problems = [one.problem for one in view.unreached]
+    problems.sort(key=lambda problem: problem != "connection refused")
+    assert problems[0] == "connection refused"
+    assert problems[1].startswith(("cannot resolve the host name", "the DNS lookup timed out"))
 
 
 def test_a_cluster_that_starts_while_this_looks_is_found():
@@ -224,6 +227,6 @@ def test_each_way_says_why_it_was_silent():
     direct, mdns, broadcast = report(outcome, ways, seconds=0.1, bridged=True).ways
     assert (direct.state, mdns.state, broadcast.state) == ("idle", "silent", "failed")
     assert "--cluster" in direct.why
-    assert "nothing answered in 0.1 s" in mdns.why
+    assert "no response within 0.1 s" in mdns.why
     assert "--network host" in mdns.why
     assert "not permitted" in broadcast.why

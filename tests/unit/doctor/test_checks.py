@@ -45,7 +45,7 @@ GOOD = facts.Facts(
 def test_a_python_that_is_closed_to_workloads_is_a_warning() -> None:
     (found,) = checks.python(_device(python_closed="/root"))
     assert found.state == WARNING
-    assert "/root is not open to every user" in found.found
+    assert "not all users can access /root" in found.found
     assert "a Python that every user may read" in found.fix
     assert not list(checks.python(GOOD))
 
@@ -89,7 +89,7 @@ def test_a_container_that_was_given_every_device_is_told_which_would_do() -> Non
     there = ("/dev/i2c-1", "/dev/ttyACM0")
     assert told(there=there).endswith("--device /dev/i2c-1 --device /dev/ttyACM0 -e SWARM_DEVICES=i2c,serial")
     lent = (("x", Found((File("/dev/x", 0o666, 0, ours=True),))),)
-    assert told(there=there, lent=lent).endswith("with  --device /dev/x")
+    assert told(there=there, lent=lent).endswith("add  --device /dev/x")
     assert told().endswith("--device /dev/i2c-1 -e SWARM_DEVICES=i2c")
 
 
@@ -136,7 +136,7 @@ CASES = {
         "by nginx",
     ),
     "our own port": (_port(ours=True), "port 8080", OK, "agent"),
-    "no address": (GOOD._replace(network=facts.Network()), "cluster", UNKNOWN, "no address"),
+    "no address": (GOOD._replace(network=facts.Network()), "cluster", UNKNOWN, "no cluster address"),
     "an unknown name": (
         _seen(reached=False, code="SWL-204", problem="no address"),
         "name",
@@ -155,7 +155,12 @@ CASES = {
         FAILED,
         "another",
     ),
-    "no key to compare": (_seen(trusted=None, key="SHA256:ab"), "trust", UNKNOWN, "SHA256:ab"),
+    "cannot verify the cluster without a token": (
+        _seen(trusted=None, key="SHA256:ab"),
+        "trust",
+        UNKNOWN,
+        "SHA256:ab",
+    ),
     "a clock that is ahead": (_seen(trusted=True, skew_s=90.0), "clock", WARNING, "90.0 s ahead"),
     "a clock that is behind": (_seen(trusted=True, skew_s=-6.0), "clock", WARNING, "6.0 s behind"),
     "a device to use": (
@@ -180,7 +185,7 @@ CASES = {
         _device(folders=((ListedFolder("films", "/srv/films"), FoundFolder(unseen=True)),)),
         "folder films",
         OK,
-        "as the engine sees it",
+        "the container engine uses this path",
     ),
     "a folder that SELinux keeps from containers": (
         _device(folders=((ListedFolder("films", "/srv/films"), FoundFolder(label="u:r:var_t:s0")),)),
@@ -221,22 +226,22 @@ CASES = {
         "1200 bytes on eth0",
     ),
     "no engine": (
-        _engine(Lack.ABSENT, "no container engine has a socket here: /a"),
+        _engine(Lack.ABSENT, "no container engine socket found; tried: /a"),
         "container engine",
         OK,
         "only process workloads",
     ),
     "an engine that may not be used": (
-        _engine(Lack.FORBIDDEN, "this user may not use /a; add"),
+        _engine(Lack.FORBIDDEN, "this user has no permission to use /a; add"),
         "container engine",
         WARNING,
-        "may not use",
+        "has no permission to use",
     ),
     "an engine that the doctor may use and the agent may not": (
         _device(engine_fault=lacking_in_unit(994, "/run/docker.sock")),
         "container engine",
         WARNING,
-        "user 994 may not use /run/docker.sock",
+        "user 994 has no permission to use /run/docker.sock",
     ),
     "an old engine": (
         _engine(Lack.OLD, "docker 1.11 (api 1.23) at /a is too old: API 1.30 or newer is needed"),
@@ -257,7 +262,7 @@ CASES = {
         "the kernel cannot limit",
     ),
     "an old kernel": (_device(enforcement=Enforcement()), "isolation", WARNING, "files, syscalls"),
-    "a masked device tree": (_device(tree_masked=True), "device tree", WARNING, "masked"),
+    "a masked device tree": (_device(tree_masked=True), "device tree", WARNING, "hides the device tree"),
     "the supply voltage": (_device(low_voltage=True), "power", WARNING, "voltage is too low"),
     "nearly too hot": (_device(degrees=81.0), "temperature", WARNING, "81 C, throttles at 85 C"),
 }
@@ -283,7 +288,7 @@ def test_a_name_in_local_is_told_apart() -> None:
         )
     )
     [found] = [one for one in checks.examine(seen).findings if one.check == "name"]
-    assert "by mDNS" in found.fix
+    assert "mDNS found no device" in found.fix
 
 
 def test_the_remedy_for_the_memory_cgroup_names_the_file_of_a_raspberry_pi() -> None:
@@ -307,7 +312,7 @@ def test_the_remedy_for_the_memory_cgroup_names_the_file_of_a_raspberry_pi() -> 
         (
             GOOD._replace(network=GOOD.network._replace(metered="wwan0 is a mobile connection")),
             "connection",
-            "metered, as wwan0 is a mobile connection: other nodes get new workloads first",
+            "metered, because wwan0 is a mobile connection: other nodes get new workloads first",
             "",
         ),
     ],

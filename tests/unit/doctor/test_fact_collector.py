@@ -47,9 +47,9 @@ def test_what_stands_in_the_place_of_the_data_directory_is_named(tmp_path: Path)
     (tmp_path / "file").write_text("x")
     gone, file = fact_collector._disk(f"{tmp_path}/data"), fact_collector._disk(f"{tmp_path}/file/data")
     assert gone.trouble is not None
-    assert gone.trouble[0] == f"{tmp_path}/data is a link to /mnt/stick/swarm, which is not there"
+    assert gone.trouble[0] == f"{tmp_path}/data is a link to /mnt/stick/swarm, which does not exist"
     assert file.trouble is not None
-    assert file.trouble[0] == f"{tmp_path}/file is a file and no directory"
+    assert file.trouble[0] == f"{tmp_path}/file is a file, not a directory"
 
 
 def test_everything_that_is_broken_is_found_at_once(tmp_path: Path) -> None:

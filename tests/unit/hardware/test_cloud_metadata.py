@@ -110,7 +110,7 @@ def test_a_service_that_breaks_later_is_reported_until_it_recovers() -> None:
     with MetadataStandIn("aws", spot=True) as stand_in:
         service = MetadataService("aws", stand_in.address)
         facts = ask(service)
-        broken = msgspec.structs.replace(facts, trouble="the metadata service answers with status 503")
+        broken = msgspec.structs.replace(facts, trouble="the metadata service returned status 503")
         for _ in range(2):
             stand_in.fault = "error"
             assert [ask(service) for _ in range(4)] == [facts, facts, broken, broken]
@@ -199,12 +199,12 @@ def test_a_session_lasts_until_its_token_is_refused() -> None:
 @pytest.mark.parametrize(
     ("fault", "why"),
     [
-        ("hang", "does not answer within"),
-        ("garbage", "answers in an unknown form"),
-        ("endless", "answers in an unknown form"),
-        ("error", "answers with status 503"),
-        ("busy", "answers with status 429"),
-        ("no-token", "a container on a bridge needs a hop limit of 2"),
+        ("hang", "did not respond within"),
+        ("garbage", "returned a response in an unknown format"),
+        ("endless", "returned a response in an unknown format"),
+        ("error", "returned status 503"),
+        ("busy", "returned status 429"),
+        ("no-token", "a container on a bridge network needs a hop limit of 2"),
     ],
 )
 def test_a_faulty_service_gives_a_reason_and_later_the_facts(monkeypatch, fault: str, why: str) -> None:

@@ -89,7 +89,7 @@ def test_a_server_that_says_nothing_costs_a_second_at_most(tmp_path):
     with serve(path, hold=True):
         view = engine.find_engine(path)
     assert view.version is None
-    assert view.reason == f"{path} does not answer: timed out"
+    assert view.reason == f"{path} is not responding: timed out"
     assert view.lack is engine.Lack.SILENT
     assert time.monotonic() - before < 5
 
@@ -157,7 +157,7 @@ def test_something_else_on_the_socket_is_told(tmp_path):
     path = str(tmp_path / "engine.sock")
     with serve(path, b"HTTP/1.0 404 Not Found\r\n\r\n"):
         view = engine.find_engine(path)
-    assert view.reason == f"the program that answers on {path} is not a container engine"
+    assert view.reason == f"the program listening on {path} is not a container engine"
     assert view.lack is engine.Lack.FOREIGN
 
 
@@ -166,13 +166,13 @@ def test_a_socket_that_nobody_listens_on_is_told(tmp_path):
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
         listener.bind(path)
     view = engine.find_engine(path)
-    assert view.reason == f"{path} does not answer: connection refused"
+    assert view.reason == f"{path} is not responding: connection refused"
     assert view.lack is engine.Lack.SILENT
 
 
 def test_no_socket_at_all_is_told(tmp_path):
     view = engine.find_engine(str(tmp_path / "absent"))
-    assert view.reason.startswith("no container engine has a socket here: ")
+    assert view.reason.startswith("no container engine socket found; tried: ")
     assert view.lack is engine.Lack.ABSENT
 
 
@@ -202,7 +202,7 @@ def test_a_socket_of_others_is_told_with_what_to_do(tmp_path):
         finally:
             os.seteuid(0)
     assert view.version is None
-    assert view.reason.startswith(f"this user may not use {path}")
+    assert view.reason.startswith(f"this user has no permission to use {path}")
     assert view.lack is engine.Lack.FORBIDDEN
 
 

@@ -52,7 +52,10 @@ def test_a_card_without_a_driver_is_told_and_never_given(tmp_path):
 def test_a_card_whose_device_file_the_agent_lacks_does_not_count(tmp_path):
     tree = trees.load_tree("gpu_mi300x_server")
     tree.files.update({"/dev/null": b"", "/dev/dri/renderD128": b""})
-    assert "no /dev/kfd" in trees.profile_of(tree, tmp_path / "no-kfd").gpus[0].lacks
+    assert (
+        "/dev/kfd, which the amdgpu driver creates, is missing"
+        in trees.profile_of(tree, tmp_path / "no-kfd").gpus[0].lacks
+    )
     tree.files["/dev/kfd"] = b""
     profile = trees.profile_of(tree, tmp_path)
     assert profile.capabilities.gpu_count == 1
@@ -64,7 +67,7 @@ def test_in_a_container_without_an_engine_only_cards_count_whose_files_it_has(tm
     tree.files.update({"/dev/null": b"", "/dev/nvidia0": b"", "/run/.containerenv": b""})
     profile = trees.profile_of(tree, tmp_path)
     assert profile.capabilities.gpu_count == 1
-    assert "no /dev/nvidia1" in profile.gpus[0].lacks
+    assert "cannot access /dev/nvidia1" in profile.gpus[0].lacks
 
 
 def test_a_card_that_its_driver_excludes_is_never_given(tmp_path):
@@ -96,7 +99,7 @@ def test_models_are_called_as_the_list_of_pci_devices_has_them(vendor, device, m
     tree = trees.parse_tree(f"{place}/class: 0x030000\n{place}/vendor: {vendor}\n{place}/device: {device}\n")
     tree.files["/usr/share/misc/pci.ids"] = LIST.encode()
     (gpu,) = trees.profile_of(tree, tmp_path).gpus
-    assert gpu == Gpu(model, None, "its driver does not run")
+    assert gpu == Gpu(model, None, "the GPU's driver is not loaded")
 
 
 def test_the_library_knows_better_than_files():
@@ -110,8 +113,8 @@ def test_the_library_knows_better_than_files():
 
 def test_like_ones_are_told_together():
     t4 = Gpu("NVIDIA T4", 15_835)
-    assert spoken((t4, t4, Gpu(None, lacks="its driver does not run"))) == (
-        "2 x NVIDIA T4 with 16 GB, unknown model (unusable: its driver does not run)"
+    assert spoken((t4, t4, Gpu(None, lacks="the GPU's driver is not loaded"))) == (
+        "2 x NVIDIA T4 with 16 GB, unknown model (unusable: the GPU's driver is not loaded)"
     )
 
 

@@ -44,7 +44,7 @@ def device(place: Path, name: str, **files: str) -> Reader:
         (
             "usb0",
             {"sys__class__net__usb0__device__uevent": "DRIVER=ipheth\nX=1"},
-            "usb0 is a phone's connection",
+            "usb0 is tethered to a phone",
         ),
         (
             "wlan0",
@@ -52,7 +52,7 @@ def device(place: Path, name: str, **files: str) -> Reader:
                 "sys__class__net__wlan0__ifindex": "3",
                 "run__systemd__netif__leases__3": "VENDOR_SPECIFIC=414e44524f49445f4d455445524544",
             },
-            "wlan0 is a phone's connection",
+            "wlan0 is tethered to a phone",
         ),
     ],
 )
@@ -62,13 +62,13 @@ def test_files_tell_what_kind_of_connection_it_is(
     reader = device(tmp_path, name, **files)
     assert why_metered(reader, lambda: None) == said
     assert why_metered(reader, lambda: False) == ""
-    assert why_metered(reader, lambda: True) == f"NetworkManager says so of {name}"
+    assert why_metered(reader, lambda: True) == f"NetworkManager reports {name} as metered"
 
 
 def test_a_hotspot_is_known_by_what_networkd_describes_where_it_keeps_no_file(tmp_path: Path) -> None:
     reader = device(tmp_path, "wlan0", sys__class__net__wlan0__ifindex="3")
     links = {3: '{"options": [{"tag": 43, "data": "414e44524f49445f4d455445524544"}]}'}
-    assert why_metered(reader, lambda: None, links.get) == "wlan0 is a phone's connection"
+    assert why_metered(reader, lambda: None, links.get) == "wlan0 is tethered to a phone"
 
 
 @pytest.mark.parametrize(

@@ -67,7 +67,7 @@ def test_a_battery_makes_no_laptop_of_a_board(model, form, lid, kind):
 
 def test_a_battery_makes_a_laptop_of_a_personal_computer_whatever_its_firmware_says():
     found = judge(Signs(dmi=("Google", "Eve"), chassis="3", battery=True))
-    assert found == DeviceKind("laptop", "it has a battery, though its firmware says desktop")
+    assert found == DeviceKind("laptop", "it has a battery, although the firmware reports desktop")
     assert device_type(Signs(dmi=("Supermicro", "Super Server"), chassis="3", battery=True)) == "server"
 
 
@@ -156,7 +156,9 @@ def test_a_container_that_is_a_part_of_a_machine_is_judged_by_its_size():
 
 def test_a_board_that_its_container_hides_is_known_by_its_processor():
     signs = Signs(cpu="ARM Cortex-A55 + ARM Cortex-A76", container=True)
-    assert judge(signs) == DeviceKind("board", "boards have its CPU, and its container hides the rest")
+    assert judge(signs) == DeviceKind(
+        "board", "its CPU is typical of boards, and the container hides the other hardware"
+    )
     assert device_type(signs._replace(cpu="ARM Neoverse-N1")) == "container"
 
 

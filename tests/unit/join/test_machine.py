@@ -125,7 +125,7 @@ def test_a_join_goes_through_its_steps_in_order():
     texts = [report.text for report in drive.all(Report)]
     assert texts[0] == "10.0.0.1:7946 ok, 3 ms, clock skew 0.2 s"
     assert texts[1] == "cluster key from the token matches SHA256:9f9f9f9f9f9f9f9f..."
-    assert texts[2] == "certificate for garden, valid 24 h, renews itself, saved in /data"
+    assert texts[2] == "certificate for garden, valid 24 h, renewed automatically, saved in /data"
     assert texts[3] == "Edge: sensors, data_collection"
     assert isinstance(drive.log[-1], Finish)
     assert drive.machine.state is State.DONE
@@ -162,7 +162,7 @@ def test_a_failed_save_is_the_end_and_says_why():
 def test_a_dead_address_gives_way_to_the_next():
     drive = at_first_address().feed(Closed("connection-refused", ""), Resolved(("10.0.0.2:7946",)))
     assert [dial.address for dial in drive.all(Dial)] == ["10.0.0.1:7946", "10.0.0.2:7946"]
-    assert drive.all(Note)[0].text == "10.0.0.1:7946: nothing listens there"
+    assert drive.all(Note)[0].text == "10.0.0.1:7946: connection refused"
     assert drive.feed(Opened(EXPORTER), challenge(), admitted(), Saved(0)).machine.state is State.DONE
 
 
@@ -292,7 +292,9 @@ def test_one_that_turned_out_to_be_a_stranger_is_not():
     assert drive.failure.code == "SWL-202"
 
 
-@pytest.mark.parametrize(("resumes", "says"), [(True, "asks with the same key"), (False, "approved again")])
+@pytest.mark.parametrize(
+    ("resumes", "says"), [(True, "to resume this join"), (False, "request approval again")]
+)
 def test_silence_after_the_request_is_no_strangers_and_says_what_may_have_happened(resumes, says):
     drive = Drive(structs.replace(ONE, resumes=resumes))
     drive.feed(Started(NOW_MS), Resolved(ONE.names), Opened(EXPORTER), challenge())
@@ -355,7 +357,7 @@ def test_a_wrong_clock_never_stops_a_join(wall_ms):
 
 def test_a_token_that_looks_expired_here_only_makes_a_hint():
     drive = Drive().feed(Started((PLAN.expires_s + 7200) * 1000))
-    assert "the cluster's clock decides" in drive.all(Note)[0].text
+    assert "only the cluster's clock counts" in drive.all(Note)[0].text
     assert drive.all(Resolve)
 
 
@@ -432,7 +434,7 @@ def test_an_admission_for_another_cluster_is_not_taken():
 def test_a_changed_name_and_a_replaced_entry_are_said():
     drive = asked().feed(admitted(name="garden-2", replaced="old"), Saved(NOW_MS))
     assert [note.text for note in drive.all(Note)] == [
-        "the name garden is taken in this cluster; this node is garden-2",
+        "the name garden is already used in this cluster; this node is named garden-2",
         "this device was in the cluster before; its old entry was replaced",
     ]
 

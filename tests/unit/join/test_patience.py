@@ -76,8 +76,8 @@ def test_what_two_addresses_do_is_said_once_each() -> None:
     drive = Drive(told(20.0, names=("10.0.0.1:7946", "10.0.0.2:7946"))).feed(Started(NOW_MS))
     drive.feed(Resolved(("10.0.0.1:7946",)), Closed("connection-refused", ""), Resolved(("10.0.0.2:7946",)))
     knock(drive, 0.01, ["connection-refused"])
-    notes = [note.text for note in drive.all(Note) if "nothing listens there" in note.text]
-    assert notes == ["10.0.0.1:7946: nothing listens there", "10.0.0.2:7946: nothing listens there"]
+    notes = [note.text for note in drive.all(Note) if "connection refused" in note.text]
+    assert notes == ["10.0.0.1:7946: connection refused", "10.0.0.2:7946: connection refused"]
 
 
 def test_a_connection_gets_no_more_than_what_is_left() -> None:

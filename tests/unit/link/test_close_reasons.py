@@ -13,22 +13,22 @@ ADDRESS = "10.0.0.1:7946"
 @pytest.mark.parametrize(
     ("reason", "detail", "code", "short"),
     [
-        ("unreachable", "errno 113", "SWL-200", "no route to it"),
-        ("address-unavailable", "", "SWL-200", "this machine has no address for it"),
-        ("connection-refused", "", "SWL-200", "nothing listens there"),
-        ("timed-out", "", "SWL-200", "it did not answer in time"),
-        ("reset", "", "SWL-200", "it cut the connection"),
-        ("closed", "", "SWL-200", "it closed the connection before it answered"),
-        ("name-unresolved", "not known", "SWL-204", "the name has no address"),
+        ("unreachable", "errno 113", "SWL-200", "no route to host"),
+        ("address-unavailable", "", "SWL-200", "this machine has no IP address that can reach that host"),
+        ("connection-refused", "", "SWL-200", "connection refused"),
+        ("timed-out", "", "SWL-200", "the connection timed out"),
+        ("reset", "", "SWL-200", "the connection was reset"),
+        ("closed", "", "SWL-200", "the server closed the connection without responding"),
+        ("name-unresolved", "not known", "SWL-204", "cannot resolve the host name"),
         (
             "pin-mismatch",
             "found=SHA256:aa expected=SHA256:bb",
             "SWL-202",
-            "its key is not the one in the token",
+            "the server's key does not match the token",
         ),
-        ("certificate-role", "", "SWL-206", "it is not a coordinator"),
-        ("certificate-invalid", "it has expired", "SWL-211", "its certificate is not valid"),
-        ("protocol-version", "9", "SWL-208", "it speaks protocol version 9"),
+        ("certificate-role", "", "SWL-206", "the server is not a coordinator"),
+        ("certificate-invalid", "it has expired", "SWL-211", "the server's certificate is not valid"),
+        ("protocol-version", "9", "SWL-208", "the server uses protocol version 9"),
         ("silent", "it says nothing", "SWL-201", "it says nothing"),
         ("protocol", "", "SWL-201", "protocol"),
     ],
@@ -42,10 +42,10 @@ def test_every_end_has_an_entry_and_a_few_words(reason, detail, code, short):
 @pytest.mark.parametrize(
     ("reason", "says"),
     [
-        ("closed", "it closed the connection"),
-        ("lease-lapsed", "heartbeats went unanswered"),
+        ("closed", "the server closed the connection"),
+        ("lease-lapsed", "the coordinator stopped responding to heartbeats"),
         ("shutdown", "the coordinator is shutting down"),
-        ("connection-refused", "nothing listens there"),
+        ("connection-refused", "connection refused"),
     ],
 )
 def test_a_connection_that_was_in_use_ends_in_words_of_its_own(reason, says):

@@ -170,7 +170,7 @@ def test_a_peer_that_floods_a_dialled_connection_is_cut(monkeypatch: pytest.Monk
         for _ in range(10):
             made.server.engine.send(theirs, _native.KIND_CONTROL, 0, encode(Leave()))
         closed = await connection.closed(PATIENCE)
-        assert closed == Closed(connection.number, "protocol", "more was sent than this side can take")
+        assert closed == Closed(connection.number, "protocol", "the peer sent more data than can be buffered")
         for _ in range(3):
             assert await connection.receive(PATIENCE) == Leave()
 

@@ -184,4 +184,4 @@ def test_a_workload_is_told_nothing():
     answer = asyncio.run(scenario())
     assert answer.startswith(b"HTTP/1.1 403")
     assert b"ok" not in answer
-    assert b"workloads may not ask" in answer
+    assert b"workloads are not allowed to use" in answer

@@ -26,7 +26,7 @@ from swarmlet.report.readings import judge, to_reading
         (
             Sample(temperature_c=83.2, throttles_at_c=85.0),
             Health.DEGRADED,
-            "the CPU is hot: 83 C, and it slows down at 85 C",
+            "the CPU is hot: 83 C, and it throttles at 85 C",
         ),
         (Sample(temperature_c=79.0, throttles_at_c=85.0), Health.OK, ""),
         (Sample(temperature_c=99.0), Health.OK, ""),

@@ -56,7 +56,7 @@ def test_a_disk_of_fstab_is_missed_though_it_was_never_seen(
         "# x /mnt/usb/backups\n/dev/sda1 / ext4\nx none swap\nUUID=1 /mnt/us\\142/ ext4 nofail 0 2\n"
     )
     assert disks.missing_disk(FOLDER, PATH, there, str(tmp_path)) is None
-    assert f"take it out of {fstab}" in disks.missing_disk(FOLDER, PATH, away, str(tmp_path)).fix
+    assert f"remove it from {fstab}" in disks.missing_disk(FOLDER, PATH, away, str(tmp_path)).fix
 
 
 def test_a_stored_mark_is_read_and_a_disk_may_change_its_name(tmp_path: Path) -> None:

@@ -29,8 +29,8 @@ from swarmlet.system.permissions import lost, unfit, what_is_lost
         (0o400, 1000, 1000, None),
         (0o777, 0, 0, "every file has the permissions 0777, so that others can read it"),
         (0o640, 7, 7, "every file has the permissions 0640, so that others can read it"),
-        (0o600, 65534, 0, "what user 0 writes belongs to user 65534 (root_squash)"),
-        (0o600, 1000, 1001, "what user 1001 writes belongs to user 1000"),
+        (0o600, 65534, 0, "files that user 0 creates are owned by user 65534 (root_squash)"),
+        (0o600, 1000, 1001, "files that user 1001 creates are owned by user 1000"),
     ],
 )
 def test_what_a_file_lost_is_told(mode: int, owner: int, user: int, why: str | None) -> None:

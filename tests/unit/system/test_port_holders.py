@@ -25,7 +25,7 @@ from swarmlet.system.port_holders import Use, holder_of, mark, overlap, program_
         ("stratoswarm", "stratoswarm --as-swarmlet run", "Swarmlet's agent"),
         ("stratoswarm", "stratoswarm cluster start", "Swarmlet's coordinator"),
         ("stratoswarm", "stratoswarm ui --port 8080", "stratoswarm"),
-        ("docker-proxy", "docker-proxy -proto tcp", "docker-proxy for a container of Docker"),
+        ("docker-proxy", "docker-proxy -proto tcp", "docker-proxy for a Docker container"),
         ("", "", "a program"),
     ],
 )
@@ -53,7 +53,7 @@ def test_a_hidden_process_is_named_by_its_mark_or_else_by_its_user(monkeypatch: 
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         with mark("127.0.0.1", port, Use.API):
-            named = f" by Swarmlet's agent (process {os.getpid()}; SWARM_API_PORT gives it another port)"
+            named = f" by Swarmlet's agent (process {os.getpid()}; to change its port, set SWARM_API_PORT)"
             assert holder_of(port) == holder_of(port, "0.0.0.0") == named
             assert holder_of(port, "127.0.0.2") == holder_of(port, udp=True) == ""
-        assert holder_of(port).startswith(" by a program of ")
+        assert holder_of(port).startswith(" by a process of ")

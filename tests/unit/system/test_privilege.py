@@ -40,7 +40,7 @@ def test_the_group_of_the_engines_socket_is_taken_where_it_helps(socket, groups)
 def test_the_group_of_root_is_taken_and_that_is_said():
     found = privilege.agent_credentials(AGENT, engine(0))
     assert found.groups == (0,)
-    assert "keeps group 0 (root's)" in found.notes[0]
+    assert "stays in group 0" in found.notes[0]
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,9 @@ def test_the_home_is_the_data_directory():
 )
 def test_what_an_agent_that_is_not_root_lacks_comes_with_what_mends_it(gids, socket, in_container, fix):
     said = privilege.lacking(1234, gids, socket, in_container=in_container)
-    assert said.startswith("user 1234 may not use /var/run/docker.sock: this agent cannot run containers")
+    assert said.startswith(
+        "user 1234 has no permission to use /var/run/docker.sock: this agent cannot run containers"
+    )
     assert fix in said
 
 

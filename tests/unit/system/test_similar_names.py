@@ -41,12 +41,12 @@ def test_a_default_file_under_another_name_is_not_passed_over_in_silence(tmp_pat
     (tmp_path / "swarmlet.toml.txt").touch()
     program = NODE._replace(default_file=f"{tmp_path}/swarmlet.toml")
     (warning,) = examine(program, environ={}).warnings
-    assert warning.startswith(f"the program does not read {tmp_path}/swarmlet.toml.txt")
+    assert warning.startswith(f"{tmp_path}/swarmlet.toml.txt is ignored")
     (problem,) = examine(program, config_file=program.default_file, environ={}).problems
     assert f"did you mean {tmp_path}/swarmlet.toml.txt?" in problem.accepts
 
 
 def test_a_token_file_under_another_name_is_told(tmp_path: Path) -> None:
     (tmp_path / "token.txt").touch()
-    with pytest.raises(LocalError, match=r"no such file or directory; there is .*/token\.txt"):
+    with pytest.raises(LocalError, match=r"no such file or directory; did you mean .*/token\.txt"):
         open_token_file(f"{tmp_path}/token")

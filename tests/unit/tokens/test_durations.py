@@ -60,4 +60,4 @@ def test_no_text_fails_in_another_way(text: str) -> None:
 def test_instants_are_utc_to_the_minute_and_never_fail() -> None:
     assert instant(1_722_526_200) == "2024-08-01 15:30 UTC"
     assert instant(0) == "1970-01-01 00:00 UTC"
-    assert "1970" in instant(10**18)
+    assert instant(10**18) == f"Unix time {10**18}"

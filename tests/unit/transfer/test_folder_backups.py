@@ -146,7 +146,7 @@ def test_a_last_backup_that_rots_during_the_next_fails_that_once(volume: Path, f
         file.seek(before.st_size // 2)
         file.write(b"rot")
     os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
-    with pytest.raises(SwarmletError, match="the last backup changed"):
+    with pytest.raises(SwarmletError, match="the previous backup changed"):
         write(folder, 2, keep=1)
     assert [*folder.glob("*.tar")] == [path]
     assert back_up(volume, folder, 2)[0] == CHUNK
@@ -168,7 +168,7 @@ def test_a_backup_that_reads_back_wrong_gets_no_name_and_deletes_none(
 
         monkeypatch.setattr(archive, "member_bytes", wrong)
     with pytest.raises(
-        SwarmletError, match=r"was wrong when it was read back: (it was altered|'note' .* differs)"
+        SwarmletError, match=r"failed after it was written: (the checksum does not match|'note' .* differs)"
     ):
         write(folder, 2, keep=1)
     assert [*folder.glob("*.tar")] == [path]

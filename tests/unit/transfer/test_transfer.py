@@ -202,7 +202,7 @@ def test_a_chunk_that_the_disk_damaged_is_sent_again(volume: Path, tmp_path: Pat
     with next((tmp_path / "staged").glob("*.chunks")).open("r+b") as file:
         file.seek(-2, os.SEEK_END)
         file.write(b"??")
-    with pytest.raises(SwarmletError, match="damaged on the disk"):
+    with pytest.raises(SwarmletError, match="damaged on disk"):
         unpack(tmp_path / "staged", tmp_path / "half")
     send(tmp_path / "staged", directory_items(str(volume)))
     unpack(tmp_path / "staged", tmp_path / "copy")
@@ -224,7 +224,7 @@ def test_a_chunk_is_used_only_if_it_has_the_digest_that_the_listing_names(
             return [*staged.contents(["a"]).of(entry)]
 
     assert read(b"right") == [b"right"]
-    with pytest.raises(SwarmletError, match=r"is damaged|is missing"):
+    with pytest.raises(SwarmletError, match=r"was damaged|is missing"):
         read(b"wrong")
 
 
@@ -239,7 +239,7 @@ def test_chunks_go_after_their_last_use_where_room_is_short(
 
 
 def test_a_receiver_without_room_refuses_before_anything_is_sent(volume: Path, tmp_path: Path) -> None:
-    with pytest.raises(SwarmletError, match=r"SWL-571.*it needs 1000000\.0 GB"):
+    with pytest.raises(SwarmletError, match=r"SWL-571.*the copy needs 1000000\.0 GB"):
         send(tmp_path / "staged", directory_items(str(volume)), size=10**15)
     assert not (tmp_path / "staged").exists()
 
@@ -249,7 +249,7 @@ def test_a_small_disk_takes_a_small_copy_and_keeps_nothing_of_one_that_it_refuse
 ) -> None:
     monkeypatch.setattr(Staging, "free", 20_000_000)
     send(tmp_path / "staged", directory_items(str(volume)), size=5_000_000)
-    with pytest.raises(SwarmletError, match=r"needs 30 MB and 31 MB to spare, and there is room for 2\d"):
+    with pytest.raises(SwarmletError, match=r"needs 30 MB plus a reserve of 31 MB, but only 2\d"):
         send(tmp_path / "staged", directory_items(str(volume)), size=30_000_000)
     assert not (tmp_path / "staged").exists()
 
@@ -285,8 +285,8 @@ def test_what_a_disk_does_not_keep_is_counted(tmp_path: Path) -> None:
     ]
     assert write_directory(map(Item, [root, *entries]), str(tmp_path / "copy"), os.geteuid() or 65533) == (
         "the extended attributes of 2 files, such as 'a'",
-        "the access list of 'c'",
-        "the device of 2 files, such as 'disk'",
+        "the ACL of 'c'",
+        "the device file of 2 files, such as 'disk'",
     )
     assert sorted(path.name for path in (tmp_path / "copy").iterdir()) == ["a", "b", "c"]
 

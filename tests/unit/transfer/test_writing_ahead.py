@@ -189,9 +189,7 @@ async def test_a_write_that_fails_early_is_done_again_and_damage_is_found(
         for file in node.directory.glob("volumes/transfers/restore/*.chunks") if is_damaged else ():
             file.write_bytes(file.read_bytes()[:999] + b"rot" + file.read_bytes()[1002:])
         with (
-            pytest.raises(SwarmletError, match="damaged on the disk")
-            if is_damaged
-            else contextlib.nullcontext()
+            pytest.raises(SwarmletError, match="damaged on disk") if is_damaged else contextlib.nullcontext()
         ):
             await node.install()
     assert contents(node.data[0]) == contents(volume)

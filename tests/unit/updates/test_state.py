@@ -32,11 +32,11 @@ def test_versions_are_ordered_by_their_numbers_and_final_ones_come_last() -> Non
 @pytest.mark.parametrize(
     ("signer", "offered", "why"),
     [
-        (SIGNER, ("0.2.0", "arm64", "swarmlet"), "takes only higher versions"),
-        (SIGNER, ("0.1.9", "arm64", "swarmlet"), "takes only higher versions"),
+        (SIGNER, ("0.2.0", "arm64", "swarmlet"), "only newer versions are accepted"),
+        (SIGNER, ("0.1.9", "arm64", "swarmlet"), "only newer versions are accepted"),
         (SIGNER, ("0.3.0", "armv7", "swarmlet"), "swarmlet for armv7"),
         (SIGNER, ("0.3.0", "arm64", "stratoswarm"), "stratoswarm for arm64"),
-        (Signer(), ("0.3.0", "arm64", "swarmlet"), "a key that is not trusted"),
+        (Signer(), ("0.3.0", "arm64", "swarmlet"), "a key that this machine does not trust"),
     ],
 )
 def test_only_a_higher_version_of_this_program_by_a_trusted_key_is_taken(signer, offered, why) -> None:
@@ -90,9 +90,9 @@ def test_the_last_two_good_versions_are_kept_whatever_fails_between(trials) -> N
 @pytest.mark.parametrize(
     ("script", "why"),
     [
-        ("echo swarmlet 0.1.0", "it calls itself 'swarmlet 0.1.0'"),
+        ("echo swarmlet 0.1.0", "the program reports its version as 'swarmlet 0.1.0'"),
         ("echo 'swarmlet: no room.  next: make some' >&2; exit 1", "programs: swarmlet: no room"),
-        ("kill -ILL $$", "it ended by signal 4"),
+        ("kill -ILL $$", "the new version was killed by signal 4"),
     ],
 )
 def test_a_version_that_does_not_run_here_leaves_nothing(tmp_path: Path, script: str, why: str) -> None:
@@ -112,7 +112,7 @@ def test_a_stored_version_counts_only_unaltered_under_its_own_name_and_a_trusted
     path = store.verified("0.3.0", {SIGNER.key}).path
     shutil.copytree(path.parent, store.directory / "0.4.0")
     for version, key in (("0.4.0", SIGNER.key), ("0.3.0", Signer().key)):
-        with pytest.raises(SwarmletError, match="no trusted key"):
+        with pytest.raises(SwarmletError, match="not signed for this version with a trusted key"):
             store.verified(version, {key})
     path.write_bytes(b"evil")
     with pytest.raises(SwarmletError, match="altered"):

@@ -28,14 +28,14 @@ def closed(place: Path, *command: str, own_user: bool = True) -> str:
 def test_a_file_that_may_not_be_read_is_named_with_what_lends_it(place: Path) -> None:
     make(place, "home/file", "lent/file", "work/file")
     why = closed(place, "cat", f"{place}/work/file", f"{place}/lent/file", f"{place}/home/file")
-    assert why == f"workloads may read {place}/home/file only with SWARM_READABLE_DIRS"
+    assert why == f"workloads can read {place}/home/file only if it is in SWARM_READABLE_DIRS"
 
 
 def test_a_directory_that_is_closed_to_users_of_their_own_is_named(place: Path) -> None:
     make(place, "lent/home/file")
     (place / "lent" / "home").chmod(0o700)
     (place / "lent" / "link").symlink_to(place / "lent" / "home" / "file")
-    shut = f"workloads are users of their own, and {place}/lent/home is not open to every user"
+    shut = f"workloads run as separate users, and not all users can access {place}/lent/home"
     for name in ("home/file", "link"):
         assert closed(place, "cat", f"{place}/lent/{name}") == shut
         assert closed(place, "cat", f"{place}/lent/{name}", own_user=False) == ""
@@ -43,7 +43,7 @@ def test_a_directory_that_is_closed_to_users_of_their_own_is_named(place: Path) 
 
 def test_a_home_with_the_agents_data_is_lent_by_the_directories_in_it(place: Path) -> None:
     make(place, "home/main.py", "home/state/work/file")
-    why = f"{place}/home holds this agent's data: share directories in it by SWARM_READABLE_DIRS"
+    why = f"{place}/home contains the agent's data: add its subdirectories to SWARM_READABLE_DIRS"
     for word in (f"{place}/home", f"{place}/home/main.py"):
         readable, own = ["/usr", f"{place}/home/main.py"], f"{place}/home/state/work"
         assert why_closed(["python3", word], readable, own, own_user=False) == why
@@ -59,7 +59,7 @@ def test_what_is_open_by_another_name_or_only_looks_like_a_path_keeps_nothing(pl
 
 def test_a_file_that_would_be_made_elsewhere_needs_another_place_and_no_leave_to_read(place: Path) -> None:
     why = closed(place, "sh", "-c", f"date > {place}/log")
-    assert why == f"there is no {place}/log, and workloads make files only in their own directory"
+    assert why == f"{place}/log does not exist, and workloads can create files only in their own directory"
 
 
 def test_a_file_in_tmp_is_made_where_a_workload_has_its_own_and_belongs_elsewhere_where_not() -> None:
@@ -72,20 +72,20 @@ def test_a_file_in_tmp_is_made_where_a_workload_has_its_own_and_belongs_elsewher
         own = why_closed(command, ["/usr"], "/data/work/a", own_user=True, places=["/tmp", "/var/tmp"])
         assert own == ""
         none = why_closed(command, ["/usr"], "/data/work/a", own_user=False)
-        assert none == f"workloads have no {place} of their own on this node, only $TMPDIR"
+        assert none == f"workloads have no private {place} on this node; use $TMPDIR"
 
 
 def test_a_variable_is_told_by_its_name_since_its_value_may_be_a_secret(place: Path) -> None:
     make(place, "home/file")
     env = {"HOME": f"{place}/work", "DB": f"{place}/home/file?password=1234", "KEY": f"{place}/home/file"}
     why = why_variable_closed(env, ["/usr"], f"{place}/work", own_user=False)
-    assert why == "workloads may not read what $DB names; SWARM_READABLE_DIRS shares it"
+    assert why == "workloads cannot read the path in $DB; add it to SWARM_READABLE_DIRS"
     assert why_variable_closed({"HOME": f"{place}/work"}, ["/usr"], f"{place}/work", own_user=True) == ""
 
 
 def test_a_script_that_may_read_itself_alone_is_told_so(place: Path) -> None:
     for directory, why in {
-        "home": f"workloads may read the rest of {place}/home only with SWARM_READABLE_DIRS",
+        "home": f"workloads can read other files in {place}/home only if it is in SWARM_READABLE_DIRS",
         "lent": "",
     }.items():
         assert closed(place, str(program(place / directory / "main.py", "#!/bin/sh"))) == why
@@ -99,11 +99,11 @@ def not_started(program: object, path: str = "", *, own_user: bool = True, missi
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("#!/no/such -x\n", "{} names the interpreter /no/such, which does not exist"),
+        ("#!/no/such -x\n", "{} needs the interpreter /no/such, which does not exist"),
         ("#!/bin/sh\r\ndate\r\n", "{} has Windows line endings; dos2unix fixes that"),
-        ("date\n", "{} does not begin with a line that names its interpreter, such as #!/bin/sh"),
-        ("", "{} does not begin with a line that names its interpreter, such as #!/bin/sh"),
-        ("\ufeff#!/bin/sh\ndate\n", "{} begins with a mark of its encoding; save it as UTF-8 without one"),
+        ("date\n", "{} does not start with a shebang line, such as #!/bin/sh"),
+        ("", "{} does not start with a shebang line, such as #!/bin/sh"),
+        ("\ufeff#!/bin/sh\ndate\n", "{} starts with a byte order mark (BOM); save it as UTF-8 without a BOM"),
         ("#!/bin/sh\ndate\n", ""),
         ("\x7fELF\0", ""),
     ],
@@ -154,7 +154,7 @@ def test_a_program_that_may_not_be_run_is_told_with_what_is_in_the_way(place: Pa
     python = program(place / "home" / "python", "\x7fELF\0")
     script = program(place / "script", f"#!{python}\n")
     python.parent.chmod(0o700)
-    shut = f"workloads are users of their own, and {python.parent} is not open to every user"
+    shut = f"workloads run as separate users, and not all users can access {python.parent}"
     assert not_started(script) == shut
     assert not_started(script, own_user=False) == ""
     script.chmod(0o644)
@@ -164,7 +164,10 @@ def test_a_program_that_may_not_be_run_is_told_with_what_is_in_the_way(place: Pa
 
 def test_a_program_whose_loader_is_missing_is_told_from_one_that_is_missing(place: Path) -> None:
     tool = program(place / "tool", "\x7fELF\0")
-    assert not_started(tool, missing=True) == f"{tool} was made for another system, whose loader is not here"
+    assert (
+        not_started(tool, missing=True)
+        == f"{tool} was built for another system: its dynamic loader is missing"
+    )
 
 
 def test_a_program_that_is_not_there_needs_no_further_word(place: Path) -> None:

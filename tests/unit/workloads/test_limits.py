@@ -32,10 +32,10 @@ def test_limits_come_in_the_form_of_the_configuration() -> None:
 def test_a_refusal_names_what_was_asked_the_limit_and_the_key() -> None:
     memory = refusal(Resources(memory_mb=513), Limits(memory_mb=512))
     assert memory is not None
-    assert memory.what == "the workload asks for 513 MB, and this node allows 512 MB (SWARM_MAX_MEMORY_MB)"
+    assert memory.what == "the workload requests 513 MB, and this node allows 512 MB (SWARM_MAX_MEMORY_MB)"
     cpu = refusal(Resources(cpu=2.5), Limits(cpu_cores=2))
     assert cpu is not None
-    assert cpu.what == "the workload asks for 2.5 cores, and this node allows 2 cores (SWARM_MAX_CPU_CORES)"
+    assert cpu.what == "the workload requests 2.5 cores, and this node allows 2 cores (SWARM_MAX_CPU_CORES)"
     assert refusal(Resources(cpu=2, memory_mb=512), Limits(512, 2)) is None
 
 
@@ -43,7 +43,10 @@ def test_files_that_are_more_than_a_node_lends_never_fit() -> None:
     files = (File("a", "1", 60_000_000), File("b", "2", 60_000_000), File("again", "2", 60_000_000))
     refused = files_refusal(files, Limits(storage_gb=0.1))
     assert refused is not None
-    assert refused.what == "its files take 120.0 MB, and this node allows 100 MB (SWARM_MAX_STORAGE_GB)"
+    assert (
+        refused.what
+        == "the workload's files need 120.0 MB, and this node allows 100 MB (SWARM_MAX_STORAGE_GB)"
+    )
     assert files_refusal(files, Limits(storage_gb=0.12)) is None
     assert files_refusal(files, Limits()) is None
 
@@ -57,7 +60,7 @@ def test_who_asks_for_nothing_is_bounded_by_all_that_is_lent() -> None:
 def test_processor_time_waits_too() -> None:
     reason = waits_for(Resources(cpu=1.0), [Resources(cpu=1.5)], Limits(cpu_cores=2))
     assert reason is not None
-    assert "1 core asked, 0.5 of 2 cores free (SWARM_MAX_CPU_CORES)" in reason
+    assert "1 core requested, 0.5 of 2 cores free (SWARM_MAX_CPU_CORES)" in reason
     third = [Resources(cpu=0.1)] * 2
     assert waits_for(Resources(cpu=0.1), third, Limits(cpu_cores=0.3)) is None
 
@@ -67,13 +70,13 @@ def test_who_asks_for_nothing_takes_all_that_is_lent_and_others_wait() -> None:
     assert waits_for(Resources(), [], lent) is None
     second = waits_for(Resources(), [Resources()], lent)
     assert second is not None
-    assert "all asked, as --memory is not given, 0 of 100 MB free (SWARM_MAX_MEMORY_MB)" in second
+    assert "needs all of it, because --memory is not set, 0 of 100 MB free (SWARM_MAX_MEMORY_MB)" in second
     small = Resources(cpu=0.1, memory_mb=1)
     assert waits_for(small, [Resources()], lent) is not None
     assert waits_for(Resources(), [small], lent) is not None
     only_memory = waits_for(Resources(memory_mb=10), [Resources(memory_mb=10)], lent)
     assert only_memory is not None
-    assert "as --cpu is not given" in only_memory
+    assert "because --cpu is not set" in only_memory
     assert waits_for(Resources(), [Resources()] * 5, Limits()) is None
 
 
@@ -83,7 +86,7 @@ def test_full_storage_refuses_and_says_how_full() -> None:
     full = storage_refusal(1_500_000_000, Limits(storage_gb=1))
     assert full is not None
     assert full.code == "SWL-506"
-    assert "take 1.5 GB" in full.what
+    assert "use 1.5 GB" in full.what
     assert "SWARM_MAX_STORAGE_GB" in full.what
 
 

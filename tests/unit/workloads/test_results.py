@@ -46,7 +46,7 @@ def test_the_first_format_is_read_and_what_an_agent_left_unfinished_is_removed(t
         ["/never"],
         8192,
     )
-    with pytest.raises(SwarmletError, match="pi evicted them"):
+    with pytest.raises(SwarmletError, match="pi deleted the outputs"):
         results.find(EVICTED, "train")
     assert sorted(path.name for path in (tmp_path / "results").iterdir()) == [KEPT, EVICTED]
 
@@ -101,9 +101,7 @@ def test_a_file_system_without_hard_links_gets_copies_while_it_has_room(
     monkeypatch.setattr(os, "link", refuse)
     assert collected(tmp_path / "roomy").faults == {}
     assert (tmp_path / "roomy/kept/out/large").read_bytes() == b"x" * 100_000
-    assert set(collected(tmp_path / "full", has_room=False).faults.values()) == {
-        "the disk of its node was full"
-    }
+    assert set(collected(tmp_path / "full", has_room=False).faults.values()) == {"the node's disk was full"}
 
 
 IMAGE = {"kind": "container", "image": "train"}

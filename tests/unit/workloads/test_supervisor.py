@@ -304,7 +304,7 @@ def test_over_the_limit_fails_and_over_the_sum_waits_for_room(tmp_path: Path) ->
         await scene.until_state(State.ASSIGNED, "b.0.1")
         await scene.until_state(State.RUNNING, "c.0.1")
         assert scene.processes.runs["c.0.1"].job.bounds.memory_mb == 512
-        assert "200 MB asked, 48 of 512 MB free" in scene.reason("b.0.1")
+        assert "200 MB requested, 48 of 512 MB free" in scene.reason("b.0.1")
         scene.processes.runs["a.0.1"].end(0)
         await scene.until_state(State.RUNNING, "b.0.1")
 
@@ -658,7 +658,7 @@ def test_a_name_that_is_no_name_is_not_taken(tmp_path: Path, caplog: pytest.LogC
         assert scene.processes.started == ["w.0.1"]
 
     play(tmp_path, act)
-    assert caplog.text.count("cannot be its name") == 5
+    assert caplog.text.count("is not a valid id") == 5
 
 
 def test_many_changes_share_few_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -704,15 +704,15 @@ def test_output_of_what_goes_on_with_the_next_agent_is_there_with_its_runs(tmp_p
         await scene.until_state(State.RUNNING)
         scene.processes.runs["w.0.1"].end(3)
         await scene.until(lambda: len(scene.processes.started) == 2)
-        again = [hello, (LineKind.NOTE, b"exit code 3; started again"), hello]
+        again = [hello, (LineKind.NOTE, b"exit code 3; restarted"), hello]
         assert await told(scene) == again
         await scene.restart()
         await scene.until(lambda: len(scene.processes.started) == 3)
-        again += [(LineKind.NOTE, b"the agent was started again, and it with the agent"), hello]
+        again += [(LineKind.NOTE, b"the agent was restarted, and it with the agent"), hello]
         assert await told(scene) == again
         await scene.crash()
         await scene.until(lambda: len(scene.processes.started) == 1)
-        killed = b"the agent was killed, and it with the agent; its last log lines may be missing"
+        killed = b"the agent was killed, and the workload with it; the last log lines may be missing"
         assert await told(scene) == [*again, (LineKind.NOTE, killed), hello]
 
     play(tmp_path, act)
@@ -728,7 +728,7 @@ def test_output_that_nothing_kept_is_marked_as_gone_from_the_first_run_on(
         await scene.until_state(State.RUNNING)
         await scene.crash()
         await scene.until(lambda: len(scene.processes.started) == 1)
-        gone = b"what it may have written before is gone: the agent was killed, and starts it again"
+        gone = b"earlier log lines are lost: the agent was killed, and is restarting the workload"
         assert await told(scene) == [(LineKind.NOTE, gone), (LineKind.OUT, b"hello from w.0.1")]
 
     play(tmp_path, act)
@@ -749,7 +749,7 @@ def test_output_of_what_ended_right_before_the_agent_was_killed_is_there(tmp_pat
 
 def test_a_schedule_is_followed_over_restarts_and_its_output_stays(tmp_path: Path) -> None:
     hello, name = (LineKind.OUT, b"hello from w.0.1"), run_name(1_700_000_000 // 3600 * 3600)
-    begins = (LineKind.NOTE, f"the run of {name} begins".encode())
+    begins = (LineKind.NOTE, f"starting the run scheduled for {name}".encode())
 
     async def act(scene: Scene) -> None:
         # The run of this hour was due before the agent came.
@@ -759,13 +759,13 @@ def test_a_schedule_is_followed_over_restarts_and_its_output_stays(tmp_path: Pat
         await scene.until_state(State.RUNNING)
         scene.processes.runs["w.0.1"].end(3)
         await scene.until_state(State.PREPARING)
-        rests = "next run 2023-11-14 23:00 UTC; the last failed: exit code 3"
+        rests = "next run 2023-11-14 23:00 UTC; the last run failed: exit code 3"
         assert scene.reason() == rests
         assert scene.supervisor.active == 0
         await scene.restart()
         await scene.until(lambda: scene.reason() == rests)
         assert scene.has_started(1)
-        agent = (LineKind.NOTE, b"the agent was started again")
+        agent = (LineKind.NOTE, b"the agent was restarted")
         assert await told(scene) == [begins, hello, agent]
         await scene.supervisor._committer.flush()
         await scene.crash()

@@ -29,20 +29,20 @@ def view(*clusters, unreached=(), ways=()):
 
 
 def test_a_hint_names_what_answered_and_cannot_drive_a_terminal():
-    assert sp._hint(view()) == "no cluster answered on this network"
-    assert sp._hint(view(found())) == "home at 10.0.0.1:7946 answers on this network"
+    assert sp._hint(view()) == "no cluster was found on this network"
+    assert sp._hint(view(found())) == "found home at 10.0.0.1:7946 on this network"
     many = view(*(found(EVIL, address=f"10.0.0.{n}:1") for n in range(9)))
     assert sp._hint(many).isprintable()
     assert "and 6 more answer" in sp._hint(many)
 
 
 def test_why_a_cluster_is_nowhere_tells_the_most_that_is_known():
-    ways = (WayView(way="mdns", state="silent", addresses=0, why="nothing answered in 3 s"),)
+    ways = (WayView(way="mdns", state="silent", addresses=0, why="no response within 3 s"),)
     gone = (UnreachedView(address="10.0.0.9:1", ways=("dns",), problem=EVIL),)
-    assert "none with the token's key" in sp._why(view(found(trusted=False), unreached=gone, ways=ways))
+    assert "none has the token's key" in sp._why(view(found(trusted=False), unreached=gone, ways=ways))
     assert "10.0.0.9:1" in sp._why(view(unreached=gone, ways=ways))
     assert sp._why(view(unreached=gone, ways=ways)).isprintable()
-    assert sp._why(view(ways=ways)) == "mdns: nothing answered in 3 s"
+    assert sp._why(view(ways=ways)) == "mdns: no response within 3 s"
 
 
 def test_a_cluster_that_answers_twice_is_one_candidate():

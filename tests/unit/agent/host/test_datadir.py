@@ -29,12 +29,12 @@ def test_a_file_in_its_place_is_an_error_of_the_catalogue(tmp_path):
     with pytest.raises(SwarmletError) as caught:
         directories.make(str(tmp_path / "file" / "data"))
     assert caught.value.code == "SWL-301"
-    assert f"{tmp_path}/file is a file and no directory" in caught.value.what
+    assert f"{tmp_path}/file is a file, not a directory" in caught.value.what
 
 
 def test_a_link_that_leads_nowhere_is_told(tmp_path):
     (tmp_path / "data").symlink_to("/mnt/stick/swarm")
-    with pytest.raises(SwarmletError, match="is a link to /mnt/stick/swarm, which is not there"):
+    with pytest.raises(SwarmletError, match="is a link to /mnt/stick/swarm, which does not exist"):
         directories.make(str(tmp_path / "data"))
 
 
@@ -42,7 +42,7 @@ def test_a_link_that_leads_nowhere_is_told(tmp_path):
 def test_a_disk_without_room_for_another_file_is_not_called_full(tmp_path):
     _mounted(tmp_path, "-o", "nr_inodes=1")
     try:
-        with pytest.raises(SwarmletError, match="as many files as it can"):
+        with pytest.raises(SwarmletError, match="run out of inodes"):
             datadir.check_writable(str(tmp_path))
     finally:
         subprocess.run(["umount", str(tmp_path)], check=True)

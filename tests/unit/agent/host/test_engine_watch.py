@@ -139,12 +139,12 @@ def test_the_agent_of_a_unit_is_told_the_command_that_opens_the_engine(
     with socket.socket(socket.AF_UNIX) as closed:
         closed.bind(path)
         said = engine_watch.trouble_of(engine.EngineView(None, None, "", engine.Lack.FORBIDDEN), path)
-    assert f"may not use {path}: this agent cannot run containers" in said
+    assert f"has no permission to use {path}: this agent cannot run containers" in said
     assert said.endswith("fix: sudo swarmlet join --at-boot --docker-host auto") is is_for_unit
 
 
 def test_a_named_socket_that_is_missing_is_a_warning_until_it_comes(tmp_path: Path) -> None:
     path = str(tmp_path / "typo.sock")
-    assert f"SWARM_DOCKER_HOST names {path}, " in EngineWatch(path, engine.find_engine(path)).warning
+    assert f"SWARM_DOCKER_HOST is {path}, " in EngineWatch(path, engine.find_engine(path)).warning
     assert EngineWatch(path, engine.EngineView(DOCKER, path, "")).warning == ""
     assert EngineWatch("off", engine.find_engine("off")).warning == ""

@@ -25,7 +25,7 @@ def text(name: str) -> str:
         ("docker_no_volume", "/data/deep/er", True, "is not a volume"),
         ("docker_no_volume", "/var/lib/swarmlet", True, "is not a volume"),
         ("docker_tmpfs", "/data", True, "is in memory (tmpfs)"),
-        ("docker_anonymous_volume", "/data", True, "is a volume without a name"),
+        ("docker_anonymous_volume", "/data", True, "is an anonymous volume"),
         ("docker_bind", "/data", True, None),
         ("docker_bind", "/data/deep/er", True, None),
         ("docker_bind", "/database", True, "is not a volume"),
@@ -33,7 +33,7 @@ def text(name: str) -> str:
         ("raspberry_pi", "/var/lib/swarmlet", False, None),
         ("raspberry_pi", "/media/usb stick/swarmlet", False, None),
         ("raspberry_pi", "/run/swarmlet", False, "is in memory (tmpfs)"),
-        ("raspberry_pi_overlay", "/var/lib/swarmlet", False, "is on a layer (overlay)"),
+        ("raspberry_pi_overlay", "/var/lib/swarmlet", False, "is on a layered file system (overlay)"),
         ("raspberry_pi_overlay", "/media/root-ro/x", False, None),
     ],
 )
@@ -47,7 +47,8 @@ def test_what_does_not_last_is_told(name, path, in_container, why):
 
 def test_the_remedy_is_the_option_to_add_to_the_command():
     lost = fleeting(text("docker_no_volume"), "/data", in_container=True)
-    assert str(lost).endswith("this device's identity will be lost with this container.  fix: run it with  "
+    assert str(lost).endswith("this device's identity will be lost with this container."
+                              "  fix: start the container with  "
                               "-v /opt/swarmlet:/data")  # fmt: skip
     elsewhere = fleeting(text("docker_tmpfs"), "/state", in_container=True)
     assert elsewhere is not None

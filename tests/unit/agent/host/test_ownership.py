@@ -71,7 +71,7 @@ def test_no_link_leads_out_of_it(tmp_path):
 def test_a_link_in_its_place_is_refused(tmp_path):
     (tmp_path / "real").mkdir()
     (tmp_path / "data").symlink_to("real")
-    with pytest.raises(SwarmletError, match=r"SWL-301.*it is a link"):
+    with pytest.raises(SwarmletError, match=r"SWL-301.*is a symbolic link"):
         own(str(tmp_path / "data"), AGENT)
     assert owner(tmp_path / "real") == (0, 0)
 
@@ -79,7 +79,7 @@ def test_a_link_in_its_place_is_refused(tmp_path):
 @pytest.mark.parametrize("path", ["/", "/etc", "/var/lib"])
 def test_a_directory_of_the_system_is_refused(path):
     before = Path(path).stat()
-    with pytest.raises(SwarmletError, match=r"SWL-301.*directory of the system"):
+    with pytest.raises(SwarmletError, match=r"SWL-301.*system directory"):
         own(path, AGENT)
     assert Path(path).stat().st_uid == before.st_uid
 

@@ -107,5 +107,5 @@ def test_the_name_of_a_file_in_place_of_the_token_is_told(
 ) -> None:
     path = Path(file(tmp_path, TOKEN.encode()))
     monkeypatch.chdir(path.parent)
-    with pytest.raises(SwarmletError, match="give it with --token-file"):
+    with pytest.raises(SwarmletError, match="pass it with --token-file"):
         take_token(path.name, None, QUIET)

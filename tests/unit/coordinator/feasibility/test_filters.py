@@ -289,7 +289,7 @@ def test_files_that_are_more_than_a_node_lends_go_elsewhere() -> None:
     assert refuse(demand, node(), facts_of(node(), features=("files",)), Usage()) is None
 
 
-T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="its driver does not run")
+T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="the GPU's driver is not loaded")
 
 
 @pytest.mark.parametrize(
@@ -300,7 +300,7 @@ T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="its driver does not
         ((T4, T4, DARK), True, 0, 3, "3 GPUs asked, 2 of 2 free"),
         ((T4,), False, 0, 1, "its token did not allow gpu"),
         ((), True, 0, 1, "it has no GPU"),
-        ((DARK,), True, 0, 1, "workloads cannot use its GPU: its driver does not run"),
+        ((DARK,), True, 0, 1, "workloads cannot use its GPU: the GPU's driver is not loaded"),
         ((), False, 0, 0, None),
     ],
 )

@@ -77,7 +77,7 @@ def test_a_clock_far_ahead_is_not_followed_until_it_is_right_or_a_time_service_s
     time = Timekeeper(hands, NOW_MS, synchronised=lambda: served[0])
     hands.passes(60)
     assert time.wall_ms() == NOW_MS + 60_000
-    assert f"{days} d later than the last record of this cluster" in (time.note or "")
+    assert f"{days} d later than the cluster's last recorded activity" in (time.note or "")
     assert "--accept-clock" in (time.note or "")
     served[0] = True
     assert time.wall_ms() == hands.wall

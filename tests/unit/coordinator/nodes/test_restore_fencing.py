@@ -67,7 +67,7 @@ def test_a_report_ends_a_coordinator_for_good_until_it_is_recovered_even_by_a_sl
 ) -> None:
     later = restored_elsewhere(founded(tmp_path))
     assert is_ended_by(tmp_path, later)
-    with pytest.raises(SwarmletError, match="SWL-624: this cluster was restored elsewhere, on attic at 2027"):
+    with pytest.raises(SwarmletError, match="SWL-624: this cluster was restored on attic at 2027"):
         RestoreFencing(tmp_path, asyncio.Event()).check()
 
     raise_number(tmp_path, NOW_MS - 86_400_000, "cellar")

@@ -60,8 +60,9 @@ def test_after_a_device_was_set_up_anew_its_replica_waits_for_a_restore_on_any_n
     assert fleet.serving() == []
     assert fleet["w"].pending_reason == (
         "SWL-589: the volume w/data is not on a any more (last mounted 1970-01-01 00:01 UTC, 4 kB, last"
-        " backup 1970-01-01 00:02 UTC, b has an older copy);  stratoswarm volume restore FILE  restores a"
-        " backup;  stratoswarm volume rm w/data  lets it start empty"
+        " backup 1970-01-01 00:02 UTC, b has an older copy);  to restore a backup, run"
+        "  stratoswarm volume restore FILE;  to start with an empty volume, run:"
+        "  stratoswarm volume rm w/data"
     )
     keep(fleet, target, RESTORED)
     fleet.run(5)

@@ -75,9 +75,12 @@ async def test_a_coordinator_stores_a_version_with_its_agents_and_restarts_once(
 @pytest.mark.parametrize(
     ("wrong", "sentence"),
     [
-        ({"version": "0.0.1"}, "takes only higher versions"),
+        ({"version": "0.0.1"}, "only newer versions are accepted"),
         ({"processor": "other"}, f"there is no stratoswarm for {PROCESSOR}"),
-        ({"agents_by": Signer()}, "without agents of its version that a trusted key signed"),
+        (
+            {"agents_by": Signer()},
+            "the release has no agent binaries of the same version that are signed with a trusted key",
+        ),
     ],
 )
 async def test_a_coordinator_refuses_what_is_not_for_it(
@@ -96,7 +99,7 @@ async def test_a_coordinator_takes_nothing_against_its_owner_or_its_keys_or_from
     (tmp_path / "content" / request.releases[0].sha256).write_text("#!/bin/sh\n")
     for refusing, sentence in (
         (OwnProgram(tmp_path, [SIGNER.key], is_allowed=False), "STRATOSWARM_UPDATES=false"),
-        (OwnProgram(tmp_path, [Signer().key]), "a key that is not trusted"),
+        (OwnProgram(tmp_path, [Signer().key]), "a key that this machine does not trust"),
         (OwnProgram(tmp_path, [SIGNER.key]), "SWL-320"),
     ):
         with pytest.raises(SwarmletError, match=sentence):
@@ -122,15 +125,13 @@ async def test_the_command_checks_a_release_first_and_says_how_pip_updates(tmp_p
         assert "mixes the versions 8.0.0 and 9.0.0" in await said(folder)
         SIGNER.agent(folder, b"an agent", NEW, "arm64")
         (folder / "swarmlet-arm64").write_bytes(b"another!")
-        assert "release.tar.gz: swarmlet-arm64 is not the program that was signed" in await said(
-            packed(folder)
-        )
+        assert "release.tar.gz: swarmlet-arm64 failed its signature check" in await said(packed(folder))
         assert not (running.directory / "content").exists()
 
 
 def test_a_coordinator_on_a_read_only_disk_says_so(program: OwnProgram, monkeypatch) -> None:
     monkeypatch.setattr(os, "statvfs", lambda _path: SimpleNamespace(f_flag=os.ST_RDONLY))
-    assert program.status().updates.refusal.endswith("is mounted read-only; mount it otherwise")
+    assert program.status().updates.refusal.endswith("is mounted read-only; remount it without that option")
 
 
 def test_the_keys_of_the_agents_are_read_once_after_each_change(tmp_path: Path) -> None:

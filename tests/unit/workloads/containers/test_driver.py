@@ -81,7 +81,7 @@ def test_what_was_written_while_the_engine_was_away_follows_after_one_notice(tmp
         await one.until(lambda: "line 2" in one.said())
         await one.engine.go_away()
         one.engine.write("line 3\nline 4\n")
-        await one.until(lambda: "away" in one.said())
+        await one.until(lambda: "engine is unavailable" in one.said())
         await asyncio.sleep(0.1)
         await one.engine.begin()
         await one.until(lambda: "line 4" in one.said())
@@ -91,7 +91,7 @@ def test_what_was_written_while_the_engine_was_away_follows_after_one_notice(tmp
         assert (await run.wait()).success
         *before, notice, four, five = (line for line in one.said().splitlines() if line != "line 3")
         assert before == ["line 0", "line 1", "line 2"]
-        assert notice.startswith("... the container engine is away")
+        assert notice.startswith("... the container engine is unavailable")
         assert (four, five) == ("line 4", "line 5")
         assert one.said().count("line 3") == 1
 
@@ -175,7 +175,7 @@ def test_a_silent_registry_holds_up_no_other_image_and_is_given_up(
         await silent.wait()
         await one.driver.prepare(one.job(image="other"))
         assert not stuck.done()
-        with pytest.raises(NotYetError, match=r"SWL-502.*registry has sent nothing"):
+        with pytest.raises(NotYetError, match=r"SWL-502.*registry has sent no data"):
             await stuck
 
     play(tmp_path, act)
@@ -191,7 +191,7 @@ def test_an_image_that_is_removed_before_the_start_is_fetched_again(late: bool, 
         one.engine.meddle = meddle
         if not late:
             one.engine.images.clear()
-        with pytest.raises(NotYetError, match="removed meanwhile"):
+        with pytest.raises(NotYetError, match="the image was removed while"):
             await one.driver.start(one.job(), one.buffer)
 
     play(tmp_path, act)
@@ -312,7 +312,7 @@ def test_an_engine_that_is_not_up_yet_is_not_taken_for_another(
     monkeypatch.setattr("swarmlet.workloads.containers.engine.usual_sockets", lambda _uid: there)
 
     async def act(one: Bench) -> None:
-        with pytest.raises(SwarmletError, match=f"nothing listens on {dead}"):
+        with pytest.raises(SwarmletError, match=f"nothing is listening on {dead}"):
             await one.driver.start(one.job(), one.buffer)
         assert one.engine.requests == []
 

@@ -69,7 +69,9 @@ def test_a_missing_program_is_told_from_other_refusals() -> None:
 
 
 NO_NOPE = "SWL-501: the command nope does not exist in the image img"
-NOT_A_PROGRAM = "SWL-510: the command cannot be run in the image img: {}: it is neither a program for this"
+NOT_A_PROGRAM = (
+    "SWL-510: the command cannot be run in the image img: {}: the file is neither a binary for this"
+)
 
 
 @pytest.mark.parametrize(
@@ -132,12 +134,12 @@ def test_an_engine_whose_own_means_fail_is_a_fault_of_the_node() -> None:
 )
 def test_what_a_program_misses_is_missing_in_its_image(output: bytes, said: str) -> None:
     outcome = Exit(code=127, hint=exit_states.hint(output, PROGRAM))
-    assert describe(outcome).startswith(f"exit code 127; its image {said}")
+    assert describe(outcome).startswith(f"exit code 127; the image {said}")
 
 
 ONLY = (
-    "with a read-only file system, a container may write to /tmp, /run, its image's volumes"
-    " and directories that the image leaves empty"
+    "with a read-only file system, a container can write only to /tmp, /run, the image's volumes"
+    " and directories that are empty in the image"
 )
 NOBODY = "containers have few privileges, even as root"
 
@@ -192,6 +194,6 @@ def test_an_engine_that_does_not_see_what_the_agent_has_is_told_with_the_option(
 def test_an_image_that_wants_root_is_told_with_the_command_that_allows_it(output: str) -> None:
     program = exit_states.Program("/init", "pi-1", lacks_root=True)
     said = exit_states.hint(output.encode(), program).text
-    assert said.endswith("this node does not allow: stratoswarm nodes grant pi-1 --allow root")
+    assert said.endswith("this node does not allow; to allow it: stratoswarm nodes grant pi-1 --allow root")
     assert "nodes grant" not in exit_states.hint(output.encode(), program._replace(lacks_root=False)).text
     assert not exit_states.hint(b"the rooted tree is no address", program).text

@@ -79,7 +79,7 @@ def test_a_container_has_its_card_and_the_next_agent_knows_it(tmp_path: Path) ->
         one.driver._ends.runs.clear()
         with_card(one)
         assert await one.driver.adopt(one.job(resources=ONE), one.buffer) is not None
-        with pytest.raises(Exception, match="0 of 1 free"):
+        with pytest.raises(Exception, match="0 of 1 are free"):
             await one.driver._providers.grant(one.job(name="other", resources=ONE))
 
     play(tmp_path, act)
@@ -103,6 +103,6 @@ def test_an_engine_without_the_toolkit_is_told_with_how_to_install_it(words: str
         one.engine.meddle = meddle
         with pytest.raises(SwarmletError, match="SWL-561") as failure:
             await one.driver.start(one.job(resources=ONE), one.buffer)
-        assert "install NVIDIA's container toolkit" in failure.value.next
+        assert "install the NVIDIA Container Toolkit" in failure.value.next
 
     play(tmp_path, act)

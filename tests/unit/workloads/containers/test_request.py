@@ -213,7 +213,7 @@ def test_limits_are_asked_for_as_the_engine_can() -> None:
     host = body(Resources(cpu=1.5, memory_mb=64), facts=weak)["HostConfig"]
     assert not {"Memory", "MemorySwap", "NanoCpus", "PidsLimit"} & set(host)
     assert host["NetworkMode"] == "none"
-    assert features.note(Resources(cpu=1, memory_mb=1), weak).startswith("the memory and processor limit")
+    assert features.note(Resources(cpu=1, memory_mb=1), weak).startswith("the memory and CPU limit")
     assert features.note(Resources(), weak) == ""
     assert features.note(Resources(cpu=1, memory_mb=1), FACTS) == ""
 
@@ -356,9 +356,7 @@ def test_limits_that_a_rootless_podman_would_ignore_are_told_as_not_enforced() -
     said = {"MemoryLimit": True, "CpuCfsQuota": True, "PidsLimit": True, "Rootless": True}
     old, new = ({**said, "CgroupVersion": version} for version in ("1", "2"))
     bounds = Resources(cpu=1, memory_mb=64)
-    assert features.note(bounds, features.read_facts(old, podman=True)).startswith(
-        "the memory and processor limit"
-    )
+    assert features.note(bounds, features.read_facts(old, podman=True)).startswith("the memory and CPU limit")
     assert features.note(bounds, features.read_facts(new, podman=True)) == ""
 
 
@@ -466,8 +464,8 @@ def test_a_frame_that_claims_four_gigabytes_costs_nothing(tmp_path: Path) -> Non
     ("answer", "said"),
     [
         (b'HTTP/1.0 404 Not Found\r\n\r\n{"message":"no such container"}', "404 .*no such container"),
-        (b"hello\r\n\r\n", "does not speak as an engine"),
-        (b"HTTP/1.0 2000 OK\r\n\r\n", "does not speak as an engine"),
+        (b"hello\r\n\r\n", "not from a container engine"),
+        (b"HTTP/1.0 2000 OK\r\n\r\n", "not from a container engine"),
         (b"HTTP/1.0 500 Oops\r\n\r\n", "500 it does not say why"),
         (b"", "0 bytes"),
         (b"x" * 600_000, "."),

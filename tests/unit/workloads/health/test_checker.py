@@ -98,9 +98,12 @@ def test_a_replica_without_a_port_or_a_network_says_so() -> None:
 
     async def act() -> None:
         run = Alone(Job(assignment(), Resources()), LogBuffer(), stubborn=False)
-        assert await check_once(run, HealthCheck(http="/")) == ("GET / cannot be asked: it has no port", "")
+        assert await check_once(run, HealthCheck(http="/")) == (
+            "GET / cannot be checked: the workload has no port",
+            "",
+        )
         said = await check_once(run, HealthCheck(tcp=True, port=80))
-        assert said == ("port 80 cannot be asked: it has no network", "")
+        assert said == ("port 80 cannot be checked: the workload has no network", "")
 
     asyncio.run(act())
 

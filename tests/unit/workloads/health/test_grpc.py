@@ -19,9 +19,9 @@ from swarmlet.workloads.logs.output import LogBuffer
 from tests.fakes.drivers import FakeRun
 from tests.unit.workloads.samples import assignment
 
-NO_GRPC = "did not answer in gRPC without TLS"
-REFUSED = "was refused: the server has no health service, or does not know that name"
-UNKNOWN = "answered UNKNOWN, or does not know that name"
+NO_GRPC = "did not get a plaintext gRPC response"
+REFUSED = "was refused: the server has no health service, or no service with that name"
+UNKNOWN = "returned UNKNOWN, or the server has no service with that name"
 SERVER = """
 import sys, grpc
 from concurrent.futures import ThreadPoolExecutor
@@ -60,10 +60,10 @@ def judged(data: bytes, size: int = 4096) -> tuple[str | None, bytes]:
     [
         (SETTINGS + HEADERS + frame(0, payload=SERVING) + TRAILERS, ""),
         (SETTINGS + frame(0, 8, payload=b"\x02" + SERVING[:6] + b"\0\0") + frame(0, 1, payload=b"\x01"), ""),
-        (SETTINGS + frame(0, 1, payload=SERVING[:6] + b"\x02"), "answered NOT_SERVING"),
+        (SETTINGS + frame(0, 1, payload=SERVING[:6] + b"\x02"), "returned NOT_SERVING"),
         (SETTINGS + frame(0, 1, payload=bytes(5)), UNKNOWN),
         (SETTINGS + TRAILERS, REFUSED),
-        (SETTINGS + frame(0, 1, stream=3, payload=SERVING), "closed the connection without an answer"),
+        (SETTINGS + frame(0, 1, stream=3, payload=SERVING), "closed the connection without a response"),
         (SETTINGS + frame(0, 1, payload=b"<html>"), NO_GRPC),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", NO_GRPC),
         (b"\x15\x03\x01\0\x02\x02F", NO_GRPC),
@@ -109,7 +109,7 @@ def test_a_real_server_answers_about_itself_and_its_services() -> None:
         answers = [asyncio.run(ask(port, name)) for name in ("", "cart", "ü" * 200, "mail", "new", "nobody")]
     assert answers[:3] == ["", "", ""]
     assert answers[3:] == [
-        "gRPC check of mail answered NOT_SERVING",
+        "gRPC check of mail returned NOT_SERVING",
         f"gRPC check of new {UNKNOWN}",
         f"gRPC check of nobody {UNKNOWN}",
     ]

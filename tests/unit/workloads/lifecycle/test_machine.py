@@ -134,7 +134,7 @@ def test_jitter_spreads_a_pause_by_a_quarter() -> None:
 
 
 def test_stopping_sends_term_waits_the_grace_and_kills() -> None:
-    one, actions = step(running(stop_grace_s=7.0), ev.StopAsked("stopped as asked"), NOW)
+    one, actions = step(running(stop_grace_s=7.0), ev.StopAsked("stopped on request"), NOW)
     assert kinds(actions) == ["Terminate", "SetTimer", "Observe", "Journal"]
     assert isinstance(actions[1], ev.SetTimer)
     assert actions[1].delay == 7.0
@@ -147,8 +147,8 @@ def test_stopping_sends_term_waits_the_grace_and_kills() -> None:
 
 def test_whatever_the_exit_code_a_stopped_replica_is_stopped() -> None:
     for exit_ in (Exit(code=0), Exit(code=3), Exit(signal=15)):
-        one, _ = drive(running(), ev.StopAsked("stopped as asked"), ev.Exited(-1, exit_))
-        assert (one.state, one.reason) == (State.STOPPED, "stopped as asked")
+        one, _ = drive(running(), ev.StopAsked("stopped on request"), ev.Exited(-1, exit_))
+        assert (one.state, one.reason) == (State.STOPPED, "stopped on request")
 
 
 def test_what_the_node_ends_for_cause_has_failed() -> None:
@@ -157,7 +157,7 @@ def test_what_the_node_ends_for_cause_has_failed() -> None:
 
 
 def test_a_stop_before_the_start_ends_it_and_gives_up_the_preparation() -> None:
-    one, actions = drive(replica(), ev.Begin(), ev.StopAsked("stopped as asked"))
+    one, actions = drive(replica(), ev.Begin(), ev.StopAsked("stopped on request"))
     assert one.state is State.STOPPED
     assert "Cancel" in kinds(actions)
     after, late = step(one, ev.Prepared(1), NOW)
@@ -165,7 +165,7 @@ def test_a_stop_before_the_start_ends_it_and_gives_up_the_preparation() -> None:
 
 
 def test_a_stop_while_it_starts_is_carried_out_once_it_runs() -> None:
-    one, actions = drive(replica(), ev.Begin(), ev.Prepared(-1), ev.StopAsked("stopped as asked"))
+    one, actions = drive(replica(), ev.Begin(), ev.Prepared(-1), ev.StopAsked("stopped on request"))
     assert one.phase is Phase.STARTING
     assert "Terminate" not in kinds(actions)
     one, actions = drive(one, ev.Started(-1))
@@ -243,7 +243,7 @@ def test_a_lapsed_lease_suspends_a_stop_replica_and_leaves_a_keep_one() -> None:
 
 def test_a_lapse_shortens_the_grace_of_a_replica_being_stopped() -> None:
     one = running(on_partition=OnPartition.STOP, stop_grace_s=60.0)
-    one, _ = drive(one, ev.StopAsked("stopped as asked"))
+    one, _ = drive(one, ev.StopAsked("stopped on request"))
     _, actions = step(one, ev.LeaseLapsed(), NOW)
     assert [a.delay for a in actions if isinstance(a, ev.SetTimer)] == [transitions.LAPSE_GRACE_S]
 
@@ -252,7 +252,7 @@ def test_a_stop_asked_while_suspended_makes_it_end_for_good() -> None:
     one, _ = drive(
         running(on_partition=OnPartition.STOP),
         ev.LeaseLapsed(),
-        ev.StopAsked("stopped as asked"),
+        ev.StopAsked("stopped on request"),
         ev.Exited(-1, Exit(code=0)),
     )
     assert (one.phase, one.state) == (Phase.ENDED, State.STOPPED)
@@ -276,11 +276,11 @@ def test_a_process_that_ended_with_its_agent_is_not_reported_as_running() -> Non
 
 
 def test_recovery_of_what_was_to_stop_does_not_start_it_again() -> None:
-    process, _ = drive(running(), ev.StopAsked("stopped as asked"))
+    process, _ = drive(running(), ev.StopAsked("stopped on request"))
     process, actions = recover(process, NOW)
     assert process.state is State.STOPPED
     assert "Journal" in kinds(actions)
-    container, _ = drive(running(image="x"), ev.StopAsked("stopped as asked"))
+    container, _ = drive(running(image="x"), ev.StopAsked("stopped on request"))
     container, _ = recover(container, NOW)
     found, actions2 = drive(container, ev.Adopted(-1))
     assert (found.phase, "Terminate" in kinds(actions2)) == (Phase.STOPPING, True)

@@ -42,8 +42,12 @@ def waits_for(replica: Replica, replicas: list[Replica]) -> str | None:
         ("succeeded", made("db", state=STATES.RUNNING), "waits until db has completed successfully"),
         ("succeeded", made("db", state=STATES.SUCCEEDED), None),
         ("succeeded", made("db", state=STATES.FAILED, reason="exit 3"), "waits for db, which failed: exit 3"),
-        ("started", made("db", "blog", STATES.RUNNING), "waits for db, which is not here yet"),
-        ("started", made("db", state=STATES.RUNNING, leaving=True), "waits for db, which is not here yet"),
+        ("started", made("db", "blog", STATES.RUNNING), "waits for db, which is not on this node yet"),
+        (
+            "started",
+            made("db", state=STATES.RUNNING, leaving=True),
+            "waits for db, which is not on this node yet",
+        ),
     ],
 )
 def test_it_begins_once_the_others_have_come_so_far(

@@ -70,10 +70,12 @@ def test_after_a_run_it_says_how_that_went_and_rests_again() -> None:
     one = run(gated(scheduled(), at(60)), at(HOUR))
     done, actions = step(one, ev.Exited(one.attempt, Exit(code=3)), at(HOUR + 5))
     assert (done.phase, done.exit_code, done.restarts) == (Phase.RESTING, 3, 1)
-    assert done.reason == "next run 2026-01-01 02:00 UTC; the last failed: exit code 3"
+    assert done.reason == "next run 2026-01-01 02:00 UTC; the last run failed: exit code 3"
     assert isinstance(actions[0], ev.Journal)
     well = run(done, at(2 * HOUR))
-    assert "the last succeeded" in step(well, ev.Exited(well.attempt, Exit(code=0)), at(2 * HOUR))[0].reason
+    assert (
+        "the last run succeeded" in step(well, ev.Exited(well.attempt, Exit(code=0)), at(2 * HOUR))[0].reason
+    )
 
 
 def test_retries_and_deadline_hold_for_each_run() -> None:
@@ -99,7 +101,7 @@ def test_a_run_whose_time_comes_while_the_last_goes_on_is_left_out_or_waits(
 ) -> None:
     one = run(gated(scheduled(overlap=overlap), at(60)), at(HOUR))
     done, _ = step(one, ev.Exited(one.attempt, Exit(code=0)), at(3 * HOUR + 5))
-    assert ("2026-01-01 03:00 UTC was left out" in done.reason) is (overlap is Overlap.SKIP)
+    assert ("2026-01-01 03:00 UTC was skipped" in done.reason) is (overlap is Overlap.SKIP)
     done = gated(done, at(3 * HOUR + 5))
     assert (done.phase, done.rota.due) == (phase, due and BEGAN + due * HOUR)
 
@@ -119,14 +121,16 @@ def test_a_run_that_its_agent_did_not_see_to_its_end_does_not_begin_again(image:
         assert back.phase is Phase.ADOPTING
         back, _ = step(back, ev.NotFound(back.attempt), at(HOUR + 30))
     assert (back.phase, back.state) == (Phase.RESTING, State.PREPARING)
-    assert "the last failed: it ended with its agent" in back.reason
+    assert "the last run failed: the run was interrupted when the agent stopped" in back.reason
 
 
 def test_a_run_that_ended_with_its_agent_is_in_nobodys_way() -> None:
     one = run(gated(scheduled(), at(60)), at(HOUR))
     back = gated(recover(one, at(2 * HOUR + 30))[0], at(2 * HOUR + 30))
     assert (back.phase, back.rota.due) == (Phase.PREPARING, BEGAN + 2 * HOUR)
-    assert [ran.reason for ran in back.rota.runs] == ["it ended with its agent, and nobody saw how"]
+    assert [ran.reason for ran in back.rota.runs] == [
+        "the run was interrupted when the agent stopped; its exit status is unknown"
+    ]
 
 
 @pytest.mark.parametrize("image", [None, "x"])
@@ -188,7 +192,10 @@ def test_a_run_that_somebody_asks_for_begins_at_once_and_once() -> None:
     one = step(one, ev.Prepared(one.attempt), at(91))[0]
     one = step(one, ev.Started(one.attempt), at(91))[0]
     done = step(one, ev.Exited(one.attempt, Exit(code=0)), at(95))[0]
-    assert (done.phase, done.reason) == (Phase.RESTING, "next run 2026-01-01 01:00 UTC; the last succeeded")
+    assert (done.phase, done.reason) == (
+        Phase.RESTING,
+        "next run 2026-01-01 01:00 UTC; the last run succeeded",
+    )
 
 
 def asked_for(one: Replica, seconds: int) -> Assignment:
@@ -201,7 +208,7 @@ def asked_for(one: Replica, seconds: int) -> Assignment:
 
 def test_it_stops_at_rest_and_ends_for_good() -> None:
     one = gated(scheduled(), at(60))
-    one, actions = step(one, ev.StopAsked("stopped as asked"), at(70))
+    one, actions = step(one, ev.StopAsked("stopped on request"), at(70))
     assert (one.phase, one.state) == (Phase.ENDED, State.STOPPED)
     assert ev.Cancel() in actions
 

@@ -64,7 +64,7 @@ async def test_a_process_gets_a_variable_for_each_name_and_port_that_it_may_use(
             assert not (await addresses.grant(other)).env
         addresses._table.apply(NetworkRows({"cache": route("cache")}))
         (problem,) = addresses.problems(WEB, "web")
-        assert problem.startswith("it began before there was $SWARM_SERVICE_CACHE,")
+        assert problem.startswith("the process started before $SWARM_SERVICE_CACHE existed,")
 
 
 async def test_an_address_stays_ours_and_refuses_connections_while_no_replica_is_ready() -> None:

@@ -34,7 +34,7 @@ def test_the_oldest_unused_go_first_and_never_what_is_needed(tmp_path: Path) -> 
 
 def test_more_than_is_lent_is_refused_with_the_numbers(tmp_path: Path) -> None:
     kept(tmp_path, needed=900)
-    with pytest.raises(SwarmletError, match="more while other files here take") as refusal:
+    with pytest.raises(SwarmletError, match="more while other files on the node use") as refusal:
         eviction.Room(Limits(storage_gb=0.005), lambda: 0).make(tmp_path, 5 * MB, {"needed"})
     assert refusal.value.code == "SWL-506"
     assert names(tmp_path) == {"needed"}

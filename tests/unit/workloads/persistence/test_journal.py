@@ -28,7 +28,7 @@ STATE = JournalState(
         replace(
             replica(name="b.0.2", epoch=2, image="img"),
             phase=Phase.STOPPING,
-            ending=Ending(AssignmentState.STOPPED, "stopped as asked"),
+            ending=Ending(AssignmentState.STOPPED, "stopped on request"),
         ),
     ),
     fences={"w/0": 1},

@@ -13,7 +13,7 @@ def test_what_is_not_enforced_is_named() -> None:
     assert unenforced(Resources(), {**WHOLE, "memory": "unenforced"}) == ""
     bare = {"memory": "unenforced", "cpu": "unenforced", "engine": "unenforced"}
     said = unenforced(Resources(cpu=1, memory_mb=1), bare)
-    assert said.startswith("the memory and processor limit is not enforced by this kernel")
+    assert said.startswith("the memory and CPU limit is not enforced by this kernel")
     assert "container engine" in said
 
 

@@ -82,15 +82,15 @@ def test_a_single_file_takes_the_place_of_an_archives(placed: Callable[..., Path
 @pytest.mark.parametrize(
     ("entries", "why"),
     [
-        ([a_file("../up")], "outside its folder"),
-        ([a_file("/etc/up")], "outside its folder"),
-        ([("a", tarfile.SYMTYPE, "/etc")], "leads outside"),
-        ([("a", tarfile.SYMTYPE, "b/../../x")], "leads outside"),
-        ([("d/e", tarfile.SYMTYPE, ".."), ("x", tarfile.SYMTYPE, "d/e/..")], "leads outside"),
-        ([("a", tarfile.LNKTYPE, "../data")], "outside its folder"),
-        ([("a", tarfile.LNKTYPE, "none")], "a file that it lacks"),
-        ([("null", tarfile.CHRTYPE, "")], "neither file, folder nor link"),
-        ([("pipe", tarfile.FIFOTYPE, "")], "neither file, folder nor link"),
+        ([a_file("../up")], "outside the folder"),
+        ([a_file("/etc/up")], "outside the folder"),
+        ([("a", tarfile.SYMTYPE, "/etc")], "points outside"),
+        ([("a", tarfile.SYMTYPE, "b/../../x")], "points outside"),
+        ([("d/e", tarfile.SYMTYPE, ".."), ("x", tarfile.SYMTYPE, "d/e/..")], "points outside"),
+        ([("a", tarfile.LNKTYPE, "../data")], "outside the folder"),
+        ([("a", tarfile.LNKTYPE, "none")], "a file that is not in the archive"),
+        ([("null", tarfile.CHRTYPE, "")], "not a file, folder or link"),
+        ([("pipe", tarfile.FIFOTYPE, "")], "not a file, folder or link"),
         ([a_file("a"), a_file("a/b")], "a: file exists"),
         ([a_file("x" * 300)], "name too long"),
         ([a_file(str(n)) for n in range(11)], "more than 10 files"),
@@ -116,7 +116,7 @@ def endless_name() -> bytes:
 def test_a_small_archive_of_endless_content_is_refused_early(
     placed: Callable[..., Path], data: bytes
 ) -> None:
-    with pytest.raises(SwarmletError, match=r"too long|larger than it says|more than 1000 bytes"):
+    with pytest.raises(SwarmletError, match=r"too long|larger than its declared size|more than 1000 bytes"):
         placed(gzip.compress(data))
 
 

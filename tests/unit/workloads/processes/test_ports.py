@@ -29,7 +29,7 @@ def test_a_port_that_somebody_listens_on_is_not_free() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         assert not is_free(port)
-        with pytest.raises(SwarmletError, match=f"port {port} is taken"):
+        with pytest.raises(SwarmletError, match=f"port {port} is in use"):
             Ports().reserve("w", port)
     assert is_free(port)
 
@@ -39,7 +39,7 @@ def test_a_port_is_held_until_its_process_ended() -> None:
     first, second = ports.reserve("a", None), ports.reserve("b", None)
     assert first != second
     assert ports.reserve("a", None) == first
-    with pytest.raises(SwarmletError, match=f"port {first} is taken"):
+    with pytest.raises(SwarmletError, match=f"port {first} is in use"):
         ports.reserve("c", first)
     ports.leave("a")
     assert ports.reserve("c", first) == first

@@ -42,7 +42,8 @@ def test_a_replica_finds_its_devices_by_variables_and_is_given_their_groups() ->
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("wind-speed", "there is no /dev/ttyUSB0"), ("gpio", "its owner does not share it")]
+    ("name", "why"),
+    [("wind-speed", "there is no /dev/ttyUSB0"), ("gpio", "the node's owner does not share this device")],
 )
 def test_a_start_without_its_device_fails_by_name_and_is_tried_again(name: str, why: str) -> None:
     with pytest.raises(SwarmletError, match=f"{name} of the node pi cannot be used: {why}") as refused:
@@ -65,7 +66,7 @@ def test_a_container_finds_a_device_at_the_path_that_it_asked_for(monkeypatch: p
     assert granted("stick:/dev/ttyACM0", image="radio").devices == (zero,)
     assert granted("/dev/zero", image="radio").devices == (Device("/dev/zero"),)
     assert granted("/dev/full").env == {"SWARM_DEVICE_ODDS": "/dev/full"}
-    with pytest.raises(SwarmletError, match="its owner does not share it"):
+    with pytest.raises(SwarmletError, match="the node's owner does not share this device"):
         granted("/dev/null", image="radio")
 
 
@@ -93,4 +94,4 @@ def test_a_container_starts_again_whose_device_changed_while_no_agent_ran(
         await later.recall(job, grant.labels)
         return await later.until_replaced(job.assignment.assignment_id, job.assignment.spec)
 
-    assert asyncio.run(run()) == "its device stick was plugged in again, as /dev/full"
+    assert asyncio.run(run()) == "the device stick was plugged in again, as /dev/full"

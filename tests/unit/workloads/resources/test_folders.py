@@ -54,8 +54,8 @@ async def test_a_container_gets_the_folder_that_it_names_and_no_more_rights_than
 @pytest.mark.parametrize(
     ("folder", "why"),
     [
-        (Folder("music", "/m"), "it is not shared"),
-        (Folder("papers", "/p"), "it is shared read-only"),
+        (Folder("music", "/m"), "the host folder is not shared"),
+        (Folder("papers", "/p"), "the host folder is shared read-only"),
         (Folder("papers", "/p", read_only=True), "there is no folder"),
         (Folder("agent", "/a"), "which the agent keeps to itself"),
     ],

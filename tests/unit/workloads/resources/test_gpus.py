@@ -117,7 +117,7 @@ def test_the_group_of_a_file_is_given_along_and_never_that_of_root(tmp_path: Pat
     path.chmod(0o660)
     assert given_to(gpus, job())[0].devices == (Device(str(path), 993),)
     os.chown(path, 0, 0)
-    with pytest.raises(SwarmletError, match=r"SWL-560.*only root may use .*renderD129"):
+    with pytest.raises(SwarmletError, match=r"SWL-560.*only root can use .*renderD129"):
         given_to(gpus, job())
 
 
@@ -125,7 +125,7 @@ def test_a_missing_file_is_told_with_the_command_that_makes_it(tmp_path: Path) -
     gpus = provider(tmp_path, TITAN)
     (tmp_path / "dev/nvidia-uvm").unlink()
     with pytest.raises(
-        SwarmletError, match=r"there is no /dev/nvidia-uvm, which  nvidia-modprobe -c 0 -u  makes"
+        SwarmletError, match=r"there is no /dev/nvidia-uvm, which  nvidia-modprobe -c 0 -u  creates"
     ):
         given_to(gpus, job())
 
@@ -133,7 +133,7 @@ def test_a_missing_file_is_told_with_the_command_that_makes_it(tmp_path: Path) -
 def test_a_card_that_is_still_in_use_is_waited_for_and_one_that_is_not_there_is_not(tmp_path: Path) -> None:
     gpus = provider(tmp_path, TITAN)
     given_to(gpus, job())
-    with pytest.raises(NotYetError, match="1 asked, and 0 of 1 free"):
+    with pytest.raises(NotYetError, match="1 requested, but 0 of 1 are free"):
         given_to(gpus, job(name="other"))
     asyncio.run(gpus.take_back("w.0.1"))
     assert given_to(gpus, job(name="other"))[0].devices

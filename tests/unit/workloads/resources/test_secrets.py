@@ -210,7 +210,7 @@ async def test_a_variable_has_the_exact_value_and_leaves_no_file(cluster: Cluste
 
 @pytest.mark.parametrize(
     ("value", "why"),
-    [(b"canary\0", "NUL byte"), (b"canary\xff", "no text in UTF-8"), (b"canary" * 8000, "larger than 1 MiB")],
+    [(b"canary\0", "NUL byte"), (b"canary\xff", "not UTF-8 text"), (b"canary" * 8000, "above 1 MiB")],
     ids=["nul", "binary", "long"],
 )
 async def test_a_value_that_cannot_be_a_variable_is_refused_and_not_shown(
@@ -218,7 +218,7 @@ async def test_a_value_that_cannot_be_a_variable_is_refused_and_not_shown(
 ) -> None:
     cluster.value = value
     with pytest.raises(
-        SwarmletError, match=f"SWL-542.*password.*{why}, so it cannot be the variable K"
+        SwarmletError, match=f"SWL-542.*password.*{why}, so it cannot be used as the variable K"
     ) as refusal:
         await cluster.provider.grant(cluster.job(secret_env={f"K{number}": ONE.name for number in range(30)}))
     assert "canary" not in str(refusal.value)

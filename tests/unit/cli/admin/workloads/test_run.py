@@ -70,7 +70,7 @@ def test_a_missing_command_is_the_catalogues_error_with_the_name_on_stdout(
     failure = caught.value
     assert (failure.code, failure.exit_code) == ("SWL-512", Exit.FAILED)
     assert "/no/such does not exist on the node pi" in failure.what
-    assert "check the path" in failure.next
+    assert "check the command's path" in failure.next
     assert "stratoswarm inspect lamp" in failure.next
     assert capsys.readouterr().out == "lamp\n"
 
@@ -89,7 +89,7 @@ def test_a_command_line_given_as_one_word_is_told_as_one_that_works() -> None:
     ("refusal", "helps"),
     [
         (error("SWL-543", node="pi", path="/dev/shm/a/b", place="/dev/shm"), "-v /dev/shm:/dev/shm"),
-        (error("SWL-550", node="pi", port="80"), "add 80 to SWARM_HOST_PORTS there"),
+        (error("SWL-550", node="pi", port="80"), "add 80 to SWARM_HOST_PORTS on that node"),
         (error("SWL-542", node="pi", name="key", detail="why", hint="lost"), "on pi run  swarmlet doctor"),
     ],
 )

@@ -221,13 +221,15 @@ def test_boots_of_a_node_are_no_crashes_of_the_version() -> None:
 
 def test_an_engine_that_is_down_does_not_count_against_the_version() -> None:
     fleet = running("a", **CONTAINER, volumes=DATA)
-    fleet.trouble["a"] = "SWL-503: no container engine answers on this node: it is off; is tried again in 4 s"
+    fleet.trouble["a"] = (
+        "SWL-503: no container engine is available on this node: it is off; is tried again in 4 s"
+    )
     fleet.update(image="shop:2")
     fleet.run(20)
     fleet.wait(3600)
     assert (
         fleet["w"].rollout.why
-        == "replica 0 on a: SWL-503: no container engine answers on this node: it is off"
+        == "replica 0 on a: SWL-503: no container engine is available on this node: it is off"
     )
     del fleet.trouble["a"]
     fleet.run()
