@@ -239,7 +239,7 @@ def test_a_service_takes_over_a_running_agent_with_its_directory_and_settings(bo
     device.run(f"{plain} --data-dir '/srv/my node' >/root/said 2>&1 </dev/null &")
     assert (
         "join --data-dir '/srv/my node' --at-boot"
-        in device.until("grep 'ends with the machine' /root/said").text
+        in device.until("grep 'when the machine shuts down' /root/said").text
     )
     cluster.ask(
         "run", "--name", "work", "--volume", "data:data", "--", "/bin/sh", "-c", "date >data/day; sleep 86399"

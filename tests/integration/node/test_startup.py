@@ -208,7 +208,7 @@ def test_a_user_who_may_not_read_the_interpreter_is_not_become(bench: Bench, tmp
         f"sys.exit(main({JOIN}))"
     )
     agent = bench.start(before=(sys.executable, "-c", program), binds={"/closed": closed})
-    assert "cannot read /closed/os.py, which is its Python installation" in failed(agent, "SWL-312")
+    assert "cannot read /closed/os.py (its Python installation)" in failed(agent, "SWL-312")
 
 
 def test_a_link_in_place_of_the_directory_is_refused(bench: Bench, tmp_path: Path) -> None:

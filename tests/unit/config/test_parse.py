@@ -158,8 +158,10 @@ REFUSED = [
     (
         "docker_host",
         "tcp://127.0.0.1:2375",
-        "a container engine on a network address is not allowed:"
-        " anybody who can reach it controls the machine",
+        (
+            "a container engine on a network address is not allowed:"
+            " anybody who can reach it controls the machine"
+        ),
     ),
     ("docker_host", "var/run/docker.sock", ""),
     ("tls_enabled", "maybe", ""),
