@@ -77,13 +77,15 @@ async def with_room(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event
     except SwarmletError as failure:
         if failure.code != _DISK_FULL:
             raise
-        logger.error("this coordinator takes no part until its disk has room", extra={"why": failure.what})  # noqa: TRY400
+        logger.error(  # noqa: TRY400
+            "this coordinator is inactive until its disk has free space", extra={"why": failure.what}
+        )
         while not stop.is_set() and shutil.disk_usage(config.directory).free < NEEDED_BYTES:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_FOR_ROOM_S):
                     await stop.wait()
         if not stop.is_set():
-            logger.warning("the disk has room again, and this coordinator takes part")
+            logger.warning("the disk has free space again, and this coordinator is active")
 
 
 async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event, own: Own) -> None:
@@ -97,7 +99,7 @@ async def _run_member(config: CoordinatorConfig, clock: Clock, stop: asyncio.Eve
             raise error(
                 Code.STORE_DAMAGED,
                 path=str(config.directory),
-                detail="it has no authority for other machines",
+                detail="the database has no certificate authority for the API port",
             )
         options = (
             config.api
@@ -194,7 +196,7 @@ async def _lead(means: Means, group: Group, left: asyncio.Event) -> bool:
         lasting = [failure for failure in catalogued if failure.code not in _PASSING]
         if lasting:
             raise lasting[0] from None
-        logger.warning("this coordinator stopped deciding", extra={"why": catalogued[0].what})
+        logger.warning("this coordinator is no longer the leader", extra={"why": catalogued[0].what})
         await asyncio.sleep(_PAUSE_S)
     return is_ready
 

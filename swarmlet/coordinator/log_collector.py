@@ -166,7 +166,7 @@ class LogCollector:
             for line in lines:
                 book.kept.add_stored(line)
         else:
-            logger.warning("output was not kept", extra={"of": book.name, "why": reason})
+            logger.warning("failed to store logs", extra={"of": book.name, "why": reason})
         return is_written
 
     def _start_readers(self) -> None:
@@ -241,7 +241,7 @@ class LogCollector:
             if broken.code not in GONE:
                 return
         except UnreadableError:
-            logger.warning("output of a node cannot be read", extra={"node": node_uid})
+            logger.warning("failed to read workload logs from a node", extra={"node": node_uid})
             return
         # The output of assignments that have ended by now is complete.
         self._finished |= {

@@ -44,7 +44,7 @@ async def run(services: Services) -> None:
         try:
             await _resume(services)
         except Exception:  # no object may end the coordinator; the next change in its namespace tries again
-            logger.exception("objects that wait could not be deployed")
+            logger.exception("failed to deploy pending Kubernetes objects")
         await is_due.wait()
         is_due.clear()
 

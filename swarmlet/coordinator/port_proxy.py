@@ -51,7 +51,7 @@ logger = logging.getLogger("swarmlet.coordinator.publishing")
 
 #: Seconds until a port that could not be opened is tried again.
 _RETRY_S = 5.0
-_MORE_ROOM = "give it more memory or a higher hard limit of open files"
+_MORE_ROOM = "give the machine more memory or a higher hard limit on open files"
 
 #: The best state that a node may reach again.
 _AT_BEST: dict[str, Any] = {
@@ -164,7 +164,7 @@ class PortProxy:
         return [
             Note(
                 f"connections:{name}",
-                f"{name} carries {shares.total} connections to published ports, and takes at most {limit}",
+                f"{name} has {shares.total} connections to published ports, and its limit is {limit}",
                 step=f"restart a workload that hangs, or {way}; {self._busiest(shares)}",
             )
             for name, shares, limit, way in holders
@@ -174,10 +174,10 @@ class PortProxy:
     def _busiest(self, shares: PortShares) -> str:
         ((number, count),) = shares.open.most_common(1)
         if isinstance(number, str):
-            return f"{number} has {count} from other workloads"
+            return f"{number} has {count} connections from other workloads"
         holder = self._holder(PublishedPort(number))
         workload = f" of {shown_name(self._cluster, holder.spec)}" if holder else ""
-        return f"port {number}{workload} has {count}"
+        return f"port {number}{workload} has {count} connections"
 
     def refuse_taken(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse workloads that need a port of another workload, unless that one is submitted too.
@@ -256,7 +256,10 @@ class PortProxy:
             why = None if port.is_udp else self.connections.refusals.get(port.number)
             if why is not None and self._holder(port) is not None and self._wanted[port] == wanted:
                 target = f"port {wanted.target}" if wanted.target else "$SWARM_PORT"
-                yield f"the last visitor of port {port.number} found nothing that listens on {target}: {why}"
+                yield (
+                    f"the last connection to port {port.number} failed, because nothing was listening on"
+                    f" {target}: {why}"
+                )
 
     def forget_refusals(self, workload_id: str) -> None:
         """Forget the visitors that a workload has refused, once it listens again."""
@@ -277,7 +280,7 @@ class PortProxy:
             if not self.acceptor.shares.has_room(key, self.acceptor.limit):
                 yield f"further {what} are refused: they have reached their limit on the coordinator"
             elif homes and not any(self.connections.has_room(node_uid, key) for node_uid in homes):
-                yield f"further {what} are refused: they have their share of its nodes"
+                yield f"further {what} are refused: they have reached their limit on the workload's nodes"
 
     def agent_moved_to(self, workload: WorkloadRecord) -> int | None:
         """Return the new port of the agent's local API, if it moved for this version of a workload."""
@@ -346,7 +349,7 @@ class PortProxy:
         with contextlib.suppress(asyncio.CancelledError):
             while True:
                 while self._is_of_proxy(port, self._holder(port)):  # also while its agent restarts
-                    self.troubles[port] = "taken by the proxy of domains"
+                    self.troubles[port] = "in use by the proxy for domains"
                     await asyncio.sleep(_RETRY_S)
                 try:
                     await (self._pass_datagrams(port) if port.is_udp else self._accept(port))
@@ -445,7 +448,7 @@ class PortProxy:
                     return True
             except SwarmletError as failure:
                 extra = {"port": port.number, "replica": record.replica, "why": str(failure)}
-                logger.debug("a replica did not take datagrams", extra=extra)
+                logger.debug("a replica did not accept UDP datagrams", extra=extra)
                 return False
 
     def _is_well(self, record: AssignmentRecord) -> bool:
@@ -481,7 +484,7 @@ def _reason(failure: OSError) -> str:
     if failure.errno == errno.EADDRINUSE:
         return "taken"
     if failure.errno == errno.EADDRNOTAVAIL:
-        return "closed (the coordinator that leads does not have the address that it is published at)"
+        return "closed (the leading coordinator does not have the address that the port is published on)"
     return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
 
 

@@ -134,7 +134,7 @@ def _api_at(config: ClusterConfig, address: Address) -> ApiWish:
     if config.api_cert is None or config.api_key is None:
         if config.api_cert != config.api_key:
             detail = "a certificate of your own needs both STRATOSWARM_API_CERT and STRATOSWARM_API_KEY"
-            raise usage_error(detail, "set both, or none")
+            raise usage_error(detail, "set both variables, or neither")
         return ApiWish(address, proxies=proxies)
     return ApiWish(address, Own(Path(config.api_cert), Path(config.api_key)), proxies=proxies)
 
@@ -177,7 +177,7 @@ async def _until_ended(config: CoordinatorConfig, cleanup: contextlib.ExitStack)
 def _end_now(loop: asyncio.AbstractEventLoop, told: asyncio.Event, program: OwnProgram) -> NoReturn:
     """End a coordinator that is still stopping; all that it has acknowledged is on disk."""
     extra = {"tasks": waits_of(asyncio.all_tasks(loop))}
-    logger.error("the coordinator did not stop in %g s, and ends at once", _STOP_S, extra=extra)
+    logger.error("the coordinator did not stop within %g s, and is exiting immediately", _STOP_S, extra=extra)
     if not told.is_set():
         _restart(program)
     sys.stderr.flush()

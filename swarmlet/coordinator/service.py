@@ -159,7 +159,7 @@ class Coordinator:
                 self._log_ready()
                 wiring.config.program.parent.connected()
                 yield
-                logger.info("the coordinator stops")
+                logger.info("the coordinator is stopping")
                 wiring.leases.stop()
                 wiring.members.say_goodbye()
                 with contextlib.suppress(SwarmletError):  # a full disk must not prevent the stop
@@ -218,7 +218,7 @@ class Coordinator:
         finally:
             ending.cancel()
         if wiring.failure is not None:
-            raise error(Code.INTERNAL, detail=f"the network engine ended: {wiring.failure}")
+            raise error(Code.INTERNAL, detail=f"the network engine stopped: {wiring.failure}")
         return self._ending
 
     def _restart_in_group(self) -> None:
@@ -365,8 +365,15 @@ class Coordinator:
             notes += domains_of(self._services()).warnings()
         if wiring.store.short_of_room:
             summary = f"the disk that holds {wiring.config.directory} is full"
-            kinds = "removals, revocations, states of nodes and their certificates"
-            notes.append(Note("disk", summary, f"only {kinds} are recorded, from a reserve", "free space"))
+            kinds = "removals, revocations, node states and node certificates"
+            notes.append(
+                Note(
+                    "disk",
+                    summary,
+                    f"only {kinds} are still recorded, using reserved space",
+                    "free some disk space",
+                )
+            )
         return notes
 
     def _stats(self) -> dict[str, int]:

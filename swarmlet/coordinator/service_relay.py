@@ -32,7 +32,7 @@ class ServiceRelay:
             peer.send(ConnectRefused(want.ticket))
         elif not state.may_connect(peer.node_uid, want.app, record):
             text, node = (
-                "a node asked for a workload that it may not reach",
+                "a node tried to connect to a workload that it is not allowed to reach",
                 self._cluster.called(peer.node_uid),
             )
             self._warnings.warn(text, want.port, node=node, workload=self._cluster.called(record.workload_id))

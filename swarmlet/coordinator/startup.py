@@ -48,7 +48,7 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
 def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:
     """Return the configuration of a trial, which no node of the living cluster can find."""
     options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
-    why = "the cluster's nodes do not come here, and no port is published"
+    why = "the cluster's nodes do not connect to this coordinator, and no port is published"
     note = Note("start:this is a trial of a backup", "this is a test restore of a backup", why)
     return config._replace(options=options, announce=False, api=None, api_switch=None, notes=(note,))
 

@@ -57,11 +57,11 @@ def _split(text: str) -> tuple[str, str | None]:
     if text.startswith("["):
         host, bracket, rest = text[1:].partition("]")
         if not bracket or ":" not in host:
-            raise ValueError("the brackets do not hold an IPv6 address")
+            raise ValueError("the brackets must contain an IPv6 address")
         if not rest:
             return host, None
         if not rest.startswith(":"):
-            raise ValueError("after the bracket comes a colon and the port")
+            raise ValueError("the closing bracket must be followed by a colon and the port")
         return host, rest[1:]
     if text.count(":") > 1:
         return text, None

@@ -21,6 +21,6 @@ KEEP: Final = ".keep"
 def protection_warning(name: str) -> str:
     """Return the warning for a backup that was protected."""
     return (
-        f"a volume has started empty or was left out since {name} was made, so that backup is never deleted;"
-        f" remove {name}{KEEP} when you no longer need it"
+        f"a volume has started empty or was omitted from a backup since {name} was created, so that backup"
+        f" is never deleted automatically; remove {name}{KEEP} when you no longer need it"
     )

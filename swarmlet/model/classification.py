@@ -51,45 +51,50 @@ _DESK = ("development", "ci_runner", "load_testing")
 _SERVER = ("heavy_compute", "control_plane", "data_processing", "storage")
 
 RULES: tuple[Rule, ...] = (
-    Rule(SERVER_KINDS, 4, 7.5, DATA_CENTER, _SERVER, "it is a server"),
-    Rule(SERVER_KINDS, 0, 0, EDGE, _LIGHT, "it is a server, but a small one"),
-    Rule(LAPTOP_KINDS, 0, 0, LAPTOP, _DESK, "it is a laptop, and may leave or sleep at any time"),
-    Rule(DESKTOP_KINDS, 4, 7.5, WORKSTATION, ("heavy_compute", *_DESK), "it is a desktop"),
-    Rule(DESKTOP_KINDS, 0, 0, EDGE, _LIGHT, "it is a desktop, but a small one"),
+    Rule(SERVER_KINDS, 4, 7.5, DATA_CENTER, _SERVER, "the node is a server"),
+    Rule(SERVER_KINDS, 0, 0, EDGE, _LIGHT, "the node is a small server"),
+    Rule(LAPTOP_KINDS, 0, 0, LAPTOP, _DESK, "the node is a laptop, and may disconnect or sleep at any time"),
+    Rule(DESKTOP_KINDS, 4, 7.5, WORKSTATION, ("heavy_compute", *_DESK), "the node is a desktop"),
+    Rule(DESKTOP_KINDS, 0, 0, EDGE, _LIGHT, "the node is a small desktop"),
     Rule(
         BOARDS, 0, 0, EDGE, (*_LIGHT, "inference", "image_processing"),
-        "it is a board with a GPU made for inference", families=("jetson",),
+        "the node is a single-board computer with a GPU for inference", families=("jetson",),
     ),
     Rule(
-        BOARDS, 0, 0, IOT, _TINY, "it is one of the smallest boards of its family",
+        BOARDS, 0, 0, IOT, _TINY, "the node is one of the smallest boards of its family",
         families=("raspberry_pi_zero", "raspberry_pi_1", "raspberry_pi_compute_module_1"),
     ),
     Rule(
         BOARDS, 0, 0, EDGE, _LIGHT,
-        "it is a board with power for more than sensing", families=("raspberry_pi",),
+        "the node is a single-board computer that can do more than read sensors", families=("raspberry_pi",),
     ),
-    Rule(BOARDS, 16, 60, DATA_CENTER, _SERVER, "it is as large as a server: 16 cores and 60 GB or more"),
+    Rule(BOARDS, 16, 60, DATA_CENTER, _SERVER, "the node is server-sized: at least 16 cores and 60 GB"),
     Rule(
         BOARDS, 12, 30, WORKSTATION, ("heavy_compute", "data_processing", "ci_runner", "load_testing"),
-        "it is as large as a workstation: 12 cores and 30 GB, or more",
+        "the node is workstation-sized: at least 12 cores and 30 GB",
     ),
-    Rule(BOARDS, 0, 0.8, EDGE, _LIGHT, "it is a board with 0.8 GB of memory or more"),
-    Rule(BOARDS, 0, 0, IOT, _TINY, "it is a board with less than 0.8 GB of memory"),
-    Rule(SIZED_KINDS, 16, 60, DATA_CENTER, _SERVER, "it is as large as a server: 16 cores and 60 GB or more"),
+    Rule(BOARDS, 0, 0.8, EDGE, _LIGHT, "the node is a single-board computer with at least 0.8 GB of memory"),
+    Rule(BOARDS, 0, 0, IOT, _TINY, "the node is a single-board computer with less than 0.8 GB of memory"),
+    Rule(SIZED_KINDS, 16, 60, DATA_CENTER, _SERVER, "the node is server-sized: at least 16 cores and 60 GB"),
     Rule(
         SIZED_KINDS, 4, 7.5, WORKSTATION, ("heavy_compute", "data_processing", "ci_runner", "load_testing"),
-        "it is as large as a workstation: 4 cores and 7.5 GB, or more",
+        "the node is workstation-sized: at least 4 cores and 7.5 GB",
     ),
     Rule(
         SIZED_KINDS, 0, 0.8, EDGE, ("lightweight_compute", "data_processing", "data_collection"),
-        "it has fewer than 4 cores or less than 7.5 GB of memory",
+        "the node has fewer than 4 cores or less than 7.5 GB of memory",
     ),
-    Rule(SIZED_KINDS, 0, 0.01, IOT, ("data_collection",), "it has less than 0.8 GB of memory"),
+    Rule(SIZED_KINDS, 0, 0.01, IOT, ("data_collection",), "the node has less than 0.8 GB of memory"),
 )  # fmt: skip
 
 #: The rule for a device that matches no row, because its size is unknown.
 _UNKNOWN = Rule(
-    SIZED_KINDS, 0, 0, EDGE, ("lightweight_compute",), "its size cannot be seen, so it counts as small"
+    SIZED_KINDS,
+    0,
+    0,
+    EDGE,
+    ("lightweight_compute",),
+    "the node's size could not be detected, so it counts as small",
 )
 
 _KNOWN_KINDS = frozenset(kind for rule in RULES for kind in rule.kinds or ())
@@ -124,7 +129,7 @@ def explain(rule: Rule, hardware: Hardware) -> str:
     count = hardware.cpu_cores
     cores = "unknown cores" if count is None else f"{count:g} core{'' if count == 1 else 's'}"
     memory = "unknown memory" if hardware.memory_gb is None else f"{hardware.memory_gb:g} GB"
-    basis = "judged by size: " if (hardware.device_type or "") in SIZED_KINDS else ""
+    basis = "the class is based on CPU and memory: " if (hardware.device_type or "") in SIZED_KINDS else ""
     evidence = f" ({hardware.device_type_reason[:120]})" if hardware.device_type_reason else ""
     return f"{kind}{evidence} with {cores} and {memory}; {basis}{rule.reason}"
 

@@ -71,7 +71,7 @@ def parse_constraint(text: str, *, of_container: bool = False) -> Constraint:
         raise ValueError(f"{text[:80]!r} is not KEY==VALUE or KEY!=VALUE")
     key, operator, value = match.groups()
     if key == _LABEL:
-        raise ValueError(f"{text[:80]!r} names no label")
+        raise ValueError(f"{text[:80]!r} has no label name")
     return Constraint(text.strip(), key, operator == "==", value, of_container and key == "arch")
 
 
@@ -153,7 +153,7 @@ def _compare(constraint: Constraint, value: str | None) -> str | None:
     if matches == constraint.equal:
         return None
     if value is None:
-        return f"the constraint {constraint.text} is not met (the node has no {constraint.key})"
+        return f"the constraint {constraint.text} is not met (the node has no value for {constraint.key})"
     return f"the constraint {constraint.text} is not met (the node's {constraint.key} is {value or 'empty'})"
 
 

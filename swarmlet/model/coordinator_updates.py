@@ -72,7 +72,7 @@ def obstacle(programs: ProgramList, name: str) -> str:
     group, known = programs.group, programs.programs
     parts = {member.name: member.part for member in group.items if member.part not in OF_NODES}
     if tried := [other for other, status in known.items() if status.updates.on_trial and other != name]:
-        return f"{tried[0]} is trying a new version"
+        return f"{tried[0]} is still testing a new version"
     if len(parts) == 1 or parts[name] is Part.FOLLOWS:
         return ""
     votes = [member for member in group.items if member.part not in {Part.FOLLOWS, Part.WAITS}]
@@ -82,9 +82,9 @@ def obstacle(programs: ProgramList, name: str) -> str:
         if not member.answers or (member.part not in OF_NODES and member.name not in known)
     ]
     if parts[name] is Part.LEADS:
-        return "it decides for the cluster, and another one has to do that first"
+        return "it is the leader, and another coordinator must take over first"
     left = len(votes) - len({*away, name})
     if 2 * left > len(votes):
         return ""
-    silent = f" ({', '.join(away)} did not answer)" if away else ""
-    return f"only {left} of the {len(votes)} that vote would be left{silent}"
+    silent = f" ({', '.join(away)} did not respond)" if away else ""
+    return f"only {left} of the {len(votes)} voting members would be left{silent}"

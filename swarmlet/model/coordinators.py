@@ -14,7 +14,7 @@ from swarmlet.model.responses import View
 API_PORT = 7947
 #: The trouble of a coordinator with a full disk, as it reports it, and the consequence for a leader.
 DISK_FULL = "its disk is full"
-NO_ROOM = "nothing new starts until a disk has room"
+NO_ROOM = "nothing new starts until disk space is freed"
 _NAME = {"takes": "a name of lowercase letters, digits and inner hyphens, at most 63 characters"}
 _ADDRESS = {"takes": "HOST:PORT, at most 261 characters"}
 Address = Annotated[str, Meta(min_length=3, max_length=261, extra=_ADDRESS)]
@@ -108,8 +108,8 @@ def is_odd(group: CoordinatorList) -> bool:
 def state_of_group(group: CoordinatorList) -> str:
     """Return a sentence about the coordinators' troubles, and the failures that they can survive."""
     troubles = (
-        f"{member.name} leads only {'because' if member.part is Part.LEADS else 'if'} no other one can:"
-        f" {member.trouble}; "
+        f"{member.name} is the leader only {'because' if member.part is Part.LEADS else 'if'} no other"
+        f" coordinator can be: {member.trouble}; "
         for member in group.items
         if member.trouble
     )
@@ -123,23 +123,26 @@ def _survival(group: CoordinatorList) -> str:
         for member in group.items
         if not member.answers
     ]
-    down = f"{', '.join(away)} {'does' if len(away) == 1 else 'do'} not answer; " if away else ""
+    down = f"{', '.join(away)} {'does' if len(away) == 1 else 'do'} not respond; " if away else ""
     votes = [member.answers for member in group.items if member.part not in {Part.FOLLOWS, Part.WAITS}]
     if not any(member.part is Part.LEADS and member.answers for member in coordinators):
         if 2 * sum(votes) > len(votes):
-            choice = "the others elect a leader if they can reach each other; check again in a few seconds"
+            choice = (
+                "the remaining coordinators elect a leader if they can reach each other; check again in a"
+                " few seconds"
+            )
             return f"the cluster has no leader: {down}{choice}"
         if moved := next((member for member in coordinators if member.new_api), None):
             return (
-                f"the cluster has no leader: {down}{moved.name} has {moved.new_api} now, and the others look"
-                f" for it at {moved.api}; workloads keep running. Coordinators that run on one network find"
-                " each other by broadcast within seconds; else give them their old addresses again, or"
-                " continue with this one:  stratoswarm cluster recover"
+                f"the cluster has no leader: {down}{moved.name} now has the address {moved.new_api}, but the"
+                f" other coordinators expect it at {moved.api}; workloads keep running. Coordinators on the"
+                " same network find each other by broadcast within seconds; otherwise restore their old"
+                " addresses, or continue with only this coordinator:  stratoswarm cluster recover"
             )
         return (
-            f"the cluster has no leader: {down}no changes are possible until more than half of those that"
-            " vote answer, and workloads keep running; start them, or if they are lost permanently:"
-            "  stratoswarm cluster recover"
+            f"the cluster has no leader: {down}no changes are possible until more than half of the voting"
+            " members respond, and workloads keep running; start the missing members, or if they are lost"
+            " permanently:  stratoswarm cluster recover"
         )
     if any(member.part is Part.LEADS and member.trouble == DISK_FULL for member in coordinators):
         return f"{down}{NO_ROOM}, and workloads keep running; free some space"
@@ -154,18 +157,23 @@ def _bearable(group: CoordinatorList, down: str, coordinators: int) -> str:
         return f"{down}the cluster stays available when {failures}"
     if coordinators == 1:
         return (
-            "if it fails, workloads keep running and no changes are possible; next: stratoswarm cluster"
-            " members add"
+            "if this coordinator fails, workloads keep running and no changes are possible; next:"
+            " stratoswarm cluster members add"
         )
     if len(group.items) == 2:
         return (
-            f"{down}with a third one the cluster stays available when one fails; a node can be that:"
-            " stratoswarm cluster members add NODE --votes-only"
+            f"{down}the cluster needs a third voting member to stay available when one fails; a node can be"
+            " that member: stratoswarm cluster members add NODE --votes-only"
         )
     names = ", ".join(member.name for member in group.items if member.part in {Part.FOLLOWS, Part.WAITS})
     if names and not down and not any(member.trouble for member in group.items):
-        return f"one may fail as soon as three vote, usually within seconds; without a vote yet: {names}"
-    return f"{down}if another one fails, workloads keep running and no changes are possible until it is back"
+        return (
+            "the cluster survives one failure as soon as three members vote, usually within seconds; not"
+            f" voting yet: {names}"
+        )
+    return (
+        f"{down}if another member fails, workloads keep running and no changes are possible until it is back"
+    )
 
 
 class EnterRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -92,18 +92,18 @@ def read(text: str) -> Times:
     expression = text.strip().lower()
     if expression.startswith("@"):
         if expression not in _SHORT:
-            raise ValueError(f"is {text[:40]!r}: it may be {', '.join(_SHORT)}, or five fields")
+            raise ValueError(f"is {text[:40]!r}: it must be {', '.join(_SHORT)}, or five fields")
         expression = _SHORT[expression]
     fields = expression.split()
     if len(fields) != len(_FIELDS):
         expected = "minute, hour, day of the month, month and day of the week"
-        raise ValueError(f"is {text[:40]!r}, which has {len(fields)} fields and not five: {expected}")
+        raise ValueError(f"is {text[:40]!r}, which has {len(fields)} fields instead of five: {expected}")
     minutes, hours, days, months, weekdays = (
         frozenset(_values(field, word)) for field, word in zip(_FIELDS, fields, strict=True)
     )
     either = not fields[2].startswith("*") and not fields[4].startswith("*")
     if not either and min(days) > max(_LONGEST[month - 1] for month in months):
-        raise ValueError(f"is {text[:40]!r}, which never comes: none of these months has {min(days)} days")
+        raise ValueError(f"is {text[:40]!r}, which never occurs: none of these months has {min(days)} days")
     return Times(
         tuple(sorted(hour * 60 + minute for hour in hours for minute in minutes)),
         days,
@@ -223,7 +223,7 @@ def _values(field: _Field, text: str) -> Iterator[int]:
                 field, text, f"{low} comes after {high}: write {low}-{field.most},{field.least}-{high}"
             )
         if slash and (not step.isdecimal() or not 0 < int(step) <= field.most):
-            raise _invalid(field, text, f"a step may be 1 to {field.most}")
+            raise _invalid(field, text, f"a step must be from 1 to {field.most}")
         if slash and span != "*" and not dash:
             raise _invalid(field, text, f"a step needs a range: {low}-{field.most}/{step}")
         yield from range(first, last + 1, int(step) if slash else 1)
@@ -233,7 +233,7 @@ def _number(field: _Field, text: str, whole: str) -> int:
     if text in field.names:
         return field.names.index(text) + (field.least if field.names is _MONTHS else 0)
     if not (text.isascii() and text.isdecimal() and len(text) < 4 and field.least <= int(text) <= field.most):
-        raise _invalid(field, whole, f"it may be {field.takes}, * for any, lists, ranges and steps")
+        raise _invalid(field, whole, f"it must be {field.takes}, * for any, or a list, range or step")
     return int(text)
 
 

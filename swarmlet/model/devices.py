@@ -204,23 +204,26 @@ def judge(files: Iterable[File], sought: str, who: Who) -> Found:
 
 
 def _absent(sought: str, who: Who) -> Found:
-    fix = "plug it in or turn it on; for a service then use --at-boot again, or set  PrivateDevices=no"
+    fix = (
+        "plug the device in or turn it on; if the agent runs as a service, then use --at-boot again, or set"
+        "  PrivateDevices=no"
+    )
     if who.contained:
-        fix = "start its container with  --device  and the path"
+        fix = "start the agent's container with  --device  and the device's path"
     return Found((), f"there is no {sought}", fix)
 
 
 def _closed(file: File, who: Who) -> Found:
     if file.barred:
-        fix = f"start its container with  --device {file.path}"
+        fix = f"start the agent's container with  --device {file.path}"
         if not who.contained:
-            fix = f"systemctl edit swarmlet,  and below [Service]  DeviceAllow={file.path} rw"
-        return Found((), f"the agent was not given {file.path}", fix, closed=True)
+            fix = f"run  systemctl edit swarmlet  and add this under [Service]:  DeviceAllow={file.path} rw"
+        return Found((), f"the agent has no access to {file.path}", fix, closed=True)
     if not _has_group(file):
         rule = f'KERNEL=="{file.path.rpartition("/")[2]}", GROUP="plugdev", MODE="0660"'
-        fix = f"write  {rule}  into /etc/udev/rules.d/60-swarmlet.rules, then plug it in again or restart"
-        return Found((), f"{file.path} is for root alone", fix, closed=True)
-    fix = f"start its container with  --group-add {file.gid}"
+        fix = f"add  {rule}  to /etc/udev/rules.d/60-swarmlet.rules, then plug the device in again or reboot"
+        return Found((), f"only root can access {file.path}", fix, closed=True)
+    fix = f"start the agent's container with  --group-add {file.gid}"
     if not who.contained:
         fix = f"sudo usermod -aG $(stat -c %G {file.path}) $(id -un {who.uid}), then restart the agent"
     return Found((), f"user {who.uid} may not use {file.path}", fix, closed=True)

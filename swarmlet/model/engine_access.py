@@ -37,9 +37,13 @@ def unused_engine(*, answers: bool, is_allowed: bool, features: Collection[str])
     """
     on_node = next((fix for feature, fix in _ON_NODE.items() if feature in features), "")
     if is_allowed:
-        return UnusedEngine("its agent may not use its container engine", on_node) if on_node else None
+        return (
+            UnusedEngine("the node's agent has no permission to use the container engine", on_node)
+            if on_node
+            else None
+        )
     if not answers and not on_node:
         return None
     return UnusedEngine(
-        "its token did not allow docker", f"{GRANT}  and then {on_node}" if on_node else GRANT
+        "the node's join token did not allow docker", f"{GRANT}  and then {on_node}" if on_node else GRANT
     )

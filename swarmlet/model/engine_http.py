@@ -54,4 +54,7 @@ def message_of(body: bytes) -> str:
         answer = msgspec.json.decode(body, type=dict[str, object])
     except (msgspec.DecodeError, UnicodeDecodeError):
         answer = {}
-    return str(answer.get("message") or body[:500].decode(errors="replace")).strip() or "it does not say why"
+    return (
+        str(answer.get("message") or body[:500].decode(errors="replace")).strip()
+        or "the engine gave no reason"
+    )

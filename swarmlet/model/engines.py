@@ -43,8 +43,9 @@ def untested(version: str | None) -> str:
     if api <= NEWEST_API:
         return ""
     return (
-        f"the container engine has API {api_text(api)} and is asked in {api_text(NEWEST_API)}, the newest"
-        " tested one, while it has that; if containers fail, update swarmlet"
+        f"the container engine has API version {api_text(api)}, but Swarmlet uses {api_text(NEWEST_API)},"
+        " the newest tested version, for as long as the engine supports it; if containers fail, update"
+        " swarmlet"
     )
 
 

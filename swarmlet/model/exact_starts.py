@@ -44,4 +44,7 @@ def losses(pairs: Iterable[tuple[WorkloadFields, WorkloadFields]]) -> Iterator[s
         if lost:
             yield f"{name} runs without {', '.join(lost)}: {why}"
     if restarted:
-        yield f"{few(restarted, 5)}: started again after each failure, also without  restart:  {why}"
+        yield (
+            f"{few(restarted, 5)}: restarted after every failure, even without a  restart  setting, because"
+            f" {why}"
+        )

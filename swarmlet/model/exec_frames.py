@@ -89,7 +89,7 @@ def read_failure(data: bytes) -> SwarmletError:
 
 def _unpacked(form: struct.Struct, data: bytes) -> tuple[int, ...]:
     if len(data) != form.size:
-        raise ValueError(f"{len(data)} bytes and not {form.size}")
+        raise ValueError(f"got {len(data)} bytes, expected {form.size}")
     return form.unpack(data)
 
 

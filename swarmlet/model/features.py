@@ -265,56 +265,58 @@ def _needs_mounts(spec: WorkloadSpec) -> bool:
 
 #: Every feature of the current agent.
 FEATURES: tuple[Feature, ...] = (
-    Feature(PARTS, "snapshots in numbered parts", _none),
-    Feature(SHARES, "support for default resource shares", _none),
-    Feature(STREAMS, "streams to what runs there", _none),
-    Feature(LINES, "times of output", lambda spec: spec.logs is not None),
-    Feature(USAGE, "words about what its workloads use", _none),
-    Feature(METRICS, "metrics for the cluster", _none),
-    Feature(COMMANDS, "commands inside what runs there", _none),
-    Feature("one-offs", "way to run a command like a service", lambda spec: bool(spec.one_off)),
+    Feature(PARTS, "state snapshots sent in parts", _none),
+    Feature(SHARES, "default resource shares", _none),
+    Feature(STREAMS, "streaming connections to workloads", _none),
+    Feature(LINES, "log timestamps", lambda spec: spec.logs is not None),
+    Feature(USAGE, "resource usage reports", _none),
+    Feature(METRICS, "metrics collection", _none),
+    Feature(COMMANDS, "running commands inside workloads", _none),
+    Feature("one-offs", "one-off commands", lambda spec: bool(spec.one_off)),
     Feature("health", "health checks", lambda spec: spec.health is not None),
-    Feature("health-restart", "health checks that restart nothing", _decides_restarts),
-    Feature("health-grpc", "health checks by gRPC", _checks_by_grpc),
-    Feature("health-ready", "second health check, for readiness", _checks_twice),
+    Feature("health-restart", "health checks that only report and never restart", _decides_restarts),
+    Feature("health-grpc", "gRPC health checks", _checks_by_grpc),
+    Feature("health-ready", "separate readiness checks", _checks_twice),
     Feature("steps", "steps that run before a start", lambda spec: bool(spec.before)),
-    Feature("tasks", "tries, deadlines and numbers for tasks", _has_tasks),
-    Feature(QUEUES, "queues for tasks", _none),
-    Feature(OUTPUTS, "way to keep the outputs of tasks", lambda spec: bool(spec.outputs)),
-    Feature("containers", "users, directories and signals by choice for containers", _has_container_options),
-    Feature("starts", "ways to start a container otherwise than its image says", _starts_otherwise),
+    Feature("tasks", "retries, deadlines and indexes for tasks", _has_tasks),
+    Feature(QUEUES, "task queues", _none),
+    Feature(OUTPUTS, "keeping the outputs of tasks", lambda spec: bool(spec.outputs)),
+    Feature(
+        "containers", "setting a container's user, working directory or stop signal", _has_container_options
+    ),
+    Feature("starts", "overriding how an image starts its container", _starts_otherwise),
     Feature(
         "pids",
-        "numbers of processes by choice for containers",
+        "process limits for containers",
         _limits_processes,
     ),
     Feature(
         EXACT_STARTS, "cap_drop, soft_ulimits, no_entrypoint or services that stay failed", _starts_exactly
     ),
-    Feature("numbered", "host names with the number of a replica", _numbers_hosts),
-    Feature("disk-scratch", "scratch directories that last, or begin with files", _keeps_scratch),
-    Feature("node-name-env", "variables by choice for the name of the node", _names_node),
-    Feature("never-root", "way to keep a container from beginning as root", _refuses_root),
+    Feature("numbered", "host names that include the replica number", _numbers_hosts),
+    Feature("disk-scratch", "scratch directories that persist or start with files", _keeps_scratch),
+    Feature("node-name-env", "custom variables for the node's name", _names_node),
+    Feature("never-root", "preventing a container from starting as root", _refuses_root),
     Feature(TOGETHER, "networks for apps", lambda spec: spec.together is not UNSET),
-    Feature(ORDER, "order of stops and of later starts", _none),
+    Feature(ORDER, "start and stop order after the first start", _none),
     Feature("sidecars", "sidecars, or shared volumes for each replica", _pairs_replicas),
     Feature(
         "network-rights",
-        "way to give containers more of the network",
+        "extra network permissions for containers",
         lambda spec: bool(network_rights(spec)),
     ),
-    Feature("root", "way to let containers start as root", needs_root),
+    Feature("root", "starting containers as root", needs_root),
     Feature("files", "files from the cluster", lambda spec: bool(spec.files)),
-    Feature(OPENS, "ports that containers may open (SWARM_HOST_PORTS)", lambda spec: bool(host_ports(spec))),
-    Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),
-    Feature(FORWARDS, "way to reach the containers of an engine without root", _none),
-    Feature(NETWORK, "names for workloads on other nodes", _none),
-    Feature(PROXY, "way to serve domains", lambda spec: bool(spec.proxy)),
-    Feature("ports", "ports for workloads", lambda spec: spec.port is not None),
-    Feature("secrets", "secrets of the cluster", lambda spec: bool(spec.secrets)),
     Feature(
-        "secret-files", "names of their own for the files of secrets", lambda spec: bool(spec.secret_files)
+        OPENS, "opening host ports for containers (SWARM_HOST_PORTS)", lambda spec: bool(host_ports(spec))
     ),
+    Feature(DATAGRAMS, "UDP ports", lambda spec: any(port.is_udp for port in spec.ports)),
+    Feature(FORWARDS, "reaching the containers of a rootless engine", _none),
+    Feature(NETWORK, "service names across nodes", _none),
+    Feature(PROXY, "serving domains", lambda spec: bool(spec.proxy)),
+    Feature("ports", "ports for workloads", lambda spec: spec.port is not None),
+    Feature("secrets", "cluster secrets", lambda spec: bool(spec.secrets)),
+    Feature("secret-files", "custom file names for secrets", lambda spec: bool(spec.secret_files)),
     Feature(
         "secret-paths",
         "secrets at any path",
@@ -322,46 +324,48 @@ FEATURES: tuple[Feature, ...] = (
     ),
     Feature("secret-env", "secrets as environment variables", lambda spec: bool(spec.secret_env)),
     Feature("images", "images from the cluster", lambda spec: spec.pushed is not None),
-    Feature(FETCHES, "way to fetch images ahead of time", _none),
-    Feature("gpus", "GPUs for its workloads", lambda spec: spec.resources.gpus > 0),
-    Feature("isolation", "way to keep work from networks, or strictly apart", _needs_isolation),
+    Feature(FETCHES, "pulling images in advance", _none),
+    Feature("gpus", "GPUs for workloads", lambda spec: spec.resources.gpus > 0),
+    Feature("isolation", "network isolation or strict isolation", _needs_isolation),
     Feature(
         APART,
-        "way to keep containers from the credentials of clouds: its agent needs root and CAP_NET_ADMIN, or"
-        " the workload  network: none",
+        "blocking containers from cloud credentials: the agent needs root and CAP_NET_ADMIN, or the workload"
+        " needs  network: none",
         needs_network_apart,
     ),
     Feature("devices", "devices for workloads (SWARM_DEVICES)", lambda spec: bool(spec.devices)),
     Feature(
         "device-paths",
-        "way to find devices by their paths",
+        "selecting devices by path",
         lambda spec: any("/" in device for device in spec.devices),
     ),
-    Feature("folders", "shared folders", lambda spec: bool(spec.folders)),
-    Feature(START_DETAILS, "way to check the paths of shared folders", _none),
-    Feature(REMOVES_IMAGES, "way to remove images", _none),
-    Feature(PRIVILEGED, "permission for privileged containers", lambda spec: bool(host_access(spec))),
+    Feature("folders", "host folders", lambda spec: bool(spec.folders)),
+    Feature(START_DETAILS, "checking the paths of host folders", _none),
+    Feature(REMOVES_IMAGES, "removing images", _none),
+    Feature(PRIVILEGED, "privileged containers", lambda spec: bool(host_access(spec))),
     Feature("schedules", "schedules", lambda spec: spec.schedule is not None),
-    Feature(TRIGGERS, "runs of a schedule out of turn", _none),
-    Feature("python", "workloads that are Python", lambda spec: spec.kind is Kind.PYTHON),
-    Feature("python-builds", "way to choose the version of Python", _chooses_python),
+    Feature(TRIGGERS, "running scheduled workloads on demand", _none),
+    Feature("python", "Python workloads", lambda spec: spec.kind is Kind.PYTHON),
+    Feature("python-builds", "choosing the Python version", _chooses_python),
     Feature(VOLUMES, "volumes", lambda spec: bool(spec.volumes)),
-    Feature(TRANSFERS, "way to copy volumes", _none),
-    Feature(EXACT_COPIES, "way to copy holes and extended attributes", _none),
-    Feature(BACKUP_LISTS, "way to list backups", _none),
-    Feature(BACKUP_PARTS, "way to check backups", _none),
-    Feature(FOLDER_COPIES, "way to copy volumes into folders", _none),
-    Feature("mounts", "volumes that several workloads share, or that begin with files", _needs_mounts),
-    Feature(FILE_VOLUMES, "way to keep single files", lambda spec: any(one.file for one in spec.volumes)),
-    Feature(LISTINGS, "way to keep deployed files as they are on their disk", _has_listings),
+    Feature(TRANSFERS, "copying volumes", _none),
+    Feature(EXACT_COPIES, "copying sparse files and extended attributes", _none),
+    Feature(BACKUP_LISTS, "listing backups", _none),
+    Feature(BACKUP_PARTS, "verifying backups", _none),
+    Feature(FOLDER_COPIES, "copying volumes into host folders", _none),
+    Feature("mounts", "volumes that several workloads share, or that start with files", _needs_mounts),
+    Feature(
+        FILE_VOLUMES, "persistent single-file mounts", lambda spec: any(one.file for one in spec.volumes)
+    ),
+    Feature(LISTINGS, "keeping the owners and permissions of deployed files", _has_listings),
     Feature(
         "in-place",
-        "way to mount a project's folders",
+        "mounting a project's folders in place",
         lambda spec: any(one.source for one in spec.folders or ()),
     ),
-    Feature(VOTES, "way to vote among coordinators", _none),
-    Feature(UPDATES, "way to update itself", _none),
-    Feature(SETTLES, "way to hear of other coordinators while it is connected", _none),
+    Feature(VOTES, "voting in leader elections", _none),
+    Feature(UPDATES, "updating itself", _none),
+    Feature(SETTLES, "learning about new coordinators while connected", _none),
 )
 
 #: Sent by an agent whose guard dies with it, as process 1 of a container: nothing then ends the workloads
@@ -431,7 +435,7 @@ def needs(spec: WorkloadSpec) -> tuple[Feature, ...]:
 def lacking(needed: Iterable[Feature], features: Collection[str]) -> str | None:
     """Return the descriptions of the first needed features that are not in ``features``, or ``None``."""
     missing = dict.fromkeys(feature.words for feature in needed if feature.name not in features)
-    return ", and no ".join([*missing][:3]) or None
+    return ", or ".join([*missing][:3]) or None
 
 
 def in_first_words(spec: WorkloadSpec) -> WorkloadSpec:

@@ -64,9 +64,9 @@ def only_gains_listings(before: WorkloadFields, after: WorkloadFields) -> bool:
 def why_unlisted(name: str, paths: Iterable[str]) -> str:
     """Return the warning about a workload that has to do without its listings."""
     return (
-        f"{name} has {few(sorted(paths), 3)} without the owners and modes of the disk, root can write to what"
-        " is :ro, and a folder without :ro gets no later changes: a coordinator or an agent is too old."
-        " Update it (stratoswarm cluster update, stratoswarm nodes update), and deploy again"
+        f"{name} mounts {few(sorted(paths), 3)} without the original owners and permissions, root can write"
+        " to :ro mounts, and a folder without :ro gets no later changes, because a coordinator or an agent"
+        " is too old. Update it (stratoswarm cluster update, stratoswarm nodes update), and deploy again"
     )
 
 
@@ -78,7 +78,7 @@ def written_files(workload: WorkloadFields) -> set[str]:
 def why_not_kept(name: str, paths: Iterable[str]) -> str:
     """Return the warning about a workload that has plain files where it writes."""
     return (
-        f"what {name} writes to {few(sorted(paths), 3)} is gone at its next start: a coordinator or the agent"
-        " of its node is too old to keep single files. Update it (stratoswarm cluster update, stratoswarm"
-        " nodes update), and deploy again"
+        f"changes that {name} makes to {few(sorted(paths), 3)} are lost at its next start, because a"
+        " coordinator or the node's agent is too old to persist single-file mounts. Update it (stratoswarm"
+        " cluster update, stratoswarm nodes update), and deploy again"
     )

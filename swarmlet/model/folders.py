@@ -72,11 +72,11 @@ def why_denied(folder: ListedFolder, label: str) -> tuple[str, str] | None:
     is_open = kind in _OPEN_TYPES or (folder.read_only and kind == "container_ro_file_t")
     if not kind or (is_open and ":" not in level):  # with categories it belongs to one container
         return None
-    why = f"SELinux keeps containers from {folder.path}, whose label is {label}"
+    why = f"SELinux blocks containers from accessing {folder.path}, whose label is {label}"
     if kind in _UNLABELLED:
-        return why, "mount it with the option  context=system_u:object_r:container_file_t:s0"
+        return why, "mount the file system with the option  context=system_u:object_r:container_file_t:s0"
     if kind in _HOME_TYPES and folder.path.count("/") <= 1 + (kind == "user_home_dir_t"):
-        return why, "share a folder inside it: relabelling a whole home directory would break SSH logins"
+        return why, "share a subfolder instead: relabelling a whole home directory would break SSH logins"
     return why, f"sudo chcon -R -t container_file_t -l s0 {shlex.quote(folder.path)}"
 
 
@@ -88,11 +88,11 @@ def why_closed(path: str, own: Iterable[str] = ()) -> str:
         own: Further paths that stay closed, such as the agent's data directory.
     """
     if path == "/" or any(is_in(path, place) for place in _KERNEL):
-        return "it would give the device itself to containers"
+        return "the folder would give containers control of the whole machine"
     for place in _ENGINES:
         if is_in(path, place) or is_in(place, path):
-            return f"it holds {place}, which rules the device"
+            return f"the folder contains {place}, which gives control of the whole machine"
     for place in own:
         if is_in(path, place) or is_in(place, path):
-            return f"it holds {place}, which the agent keeps to itself"
+            return f"the folder contains {place}, which is private to the agent"
     return ""

@@ -18,7 +18,10 @@ def sources_of(workloads: Iterable[WorkloadFields]) -> list[str]:
 def why_not_copied(workloads: Iterable[WorkloadFields]) -> str:
     """Return what backups and moves leave out of workloads; empty if they mount nothing in place."""
     sources = few(sources_of(workloads), 3)
-    return sources and f"what is mounted in place is in no backup, and does not move: {sources}"
+    return (
+        sources
+        and f"folders mounted with --in-place are not backed up, and cannot move to another node: {sources}"
+    )
 
 
 def why_not_backed_up(workloads: Iterable[WorkloadFields]) -> str:
@@ -28,6 +31,6 @@ def why_not_backed_up(workloads: Iterable[WorkloadFields]) -> str:
         sorted({one.host_path or one.name for one in folders if not (one.source or one.read_only)}), 5
     )
     return paths and (
-        f"what the app writes to {paths} is not in its backups, which hold only volumes. Back up and restore"
-        " shared folders with another tool"
+        f"data that the app writes to {paths} is not in its backups, which hold only volumes. Back up and"
+        " restore host folders with another tool"
     )

@@ -29,7 +29,7 @@ _OLDEST_ELSEWHERE: Final = 17
 _NARROW: Final = {"aarch64": "armv7l", "armv8l": "armv7l", "x86_64": "i686"}
 
 #: The advice for a node whose Python is closed to workloads.
-OPENED: Final = "start its agent with a Python that every user may read, or run a container"
+OPENED: Final = "start the node's agent with a Python that every user can read, or use a container"
 
 
 class Interpreter(msgspec.Struct, frozen=True, gc=False):
@@ -158,7 +158,7 @@ def _rank(interpreter: Interpreter) -> tuple[int, int]:
 def words(interpreter: Interpreter | None) -> str:
     """Return the description of an interpreter, such as ``Python 3.12 on armv7l with musl``."""
     if interpreter is None:
-        return "one that is not known"
+        return "an unknown Python version"
     platform = _parsed(interpreter)
     if platform is None:
         return f"Python {version(interpreter)}"
@@ -175,7 +175,10 @@ def library(platform: str) -> str:
 
 def explained(place: str) -> str:
     """Return the message that ``place`` keeps workloads from a node's Python, with the advice."""
-    return f"Python is closed to workloads, since {printable(place, 200)} is not open to every user: {OPENED}"
+    return (
+        f"Python cannot be used by workloads, because {printable(place, 200)} is not accessible to every"
+        f" user: {OPENED}"
+    )
 
 
 def is_requirements_file(requirement: str) -> bool:

@@ -209,13 +209,13 @@ class Reader:
         for line in complete:
             yield _decode(line)
         if len(self._rest) > LONGEST + _HEAD:
-            raise UnreadableError("a line has no end")
+            raise UnreadableError("a log line is not terminated")
 
 
 def _decode(data: bytes) -> Line:
     match = _LINE.match(data)
     if match is None:
-        raise UnreadableError("it is no line of output")
+        raise UnreadableError("the data is not a valid log line")
     tag, at_ms, kind, text = match.groups()
     return Line(tag.decode(), int(at_ms), LineKind(kind.decode()), text)
 

@@ -18,7 +18,7 @@ class NodeState(enum.StrEnum):
     @property
     def in_words(self) -> str:
         """Return the state for a sentence such as "the node is ..."."""
-        return "not answering" if self is NodeState.SUSPECT else self.value
+        return "not responding" if self is NodeState.SUSPECT else self.value
 
 
 #: Final states: a node that left or was removed joins again as a new node.
@@ -55,9 +55,15 @@ def may_follow(before: NodeState, after: NodeState) -> bool:
 
 def start_or_remove(name: str) -> str:
     """Return the advice for something that waits for a node which is down."""
-    return f"start {name} again; if it is lost, an administrator runs  stratoswarm nodes rm {name}"
+    return (
+        f"bring {name} back online; if the node is lost, an administrator can run  stratoswarm nodes rm"
+        f" {name}"
+    )
 
 
 def start_or_recover(name: str) -> str:
     """Return the advice for something that waits for its data on a node which is down."""
-    return f"start {name} again; if it is lost, an administrator runs  stratoswarm nodes recover {name}"
+    return (
+        f"bring {name} back online; if the node is lost, an administrator can run  stratoswarm nodes recover"
+        f" {name}"
+    )

@@ -79,7 +79,7 @@ def peers_remark(state: NodeState, peers: MeshView | None) -> str:
     if peers is None or not peers.udp:
         return ""
     if state in _MISSED and peers.state == "alive":
-        return "its peers reach it: it is alive and cut off from the coordinator"
+        return "other nodes can reach this node, so it is running but cut off from the coordinator"
     if state is NodeState.READY and peers.state == "unreachable":
-        return "other nodes cannot reach it by UDP, but its connection is healthy"
+        return "other nodes cannot reach this node by UDP, but its connection to the coordinator is healthy"
     return ""

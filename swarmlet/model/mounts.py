@@ -23,7 +23,7 @@ _NAMES: Final = {
     **dict.fromkeys(("cifs", "smb3", "smbfs"), "a Windows share"),
     **dict.fromkeys(("vfat", "msdos"), "a FAT disk"),
     **dict.fromkeys(("ntfs", "ntfs3"), "an NTFS disk"),
-    "9p": "a folder of another system, as Windows' drives are",
+    "9p": "a folder shared by another system, such as a Windows drive",
     "drvfs": "a Windows drive",
     "exfat": "an exFAT disk",
     "fuseblk": "an NTFS or exFAT disk",

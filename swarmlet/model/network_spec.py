@@ -111,7 +111,7 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         implied: Whether labels for another proxy ask for it; a name that is taken then only gets a warning.
     """
 
-    name: Annotated[str, limits(pattern=DOMAIN, takes="a domain in lowercase letters, as shop.example.com")]
+    name: Annotated[str, limits(pattern=DOMAIN, takes="a lowercase domain, such as shop.example.com")]
     path: Annotated[
         str, limits(max_length=512, pattern=r"\A/[\w.~!$&'()+,;=:@/-]*\Z", takes="a path such as /admin")
     ] = "/"
@@ -141,17 +141,16 @@ class Proxy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """
 
     authority: Annotated[
-        str, limits(max_length=512, pattern=r"\A(https://[^\s{}]+)?\Z", takes="an address with https://")
+        str,
+        limits(max_length=512, pattern=r"\A(https://[^\s{}]+)?\Z", takes="a URL that starts with https://"),
     ] = ""
     authority_root: Annotated[str, limits(max_length=16_384)] = ""
     email: Annotated[
-        str, limits(max_length=254, pattern=r"\A([^\s@{}]+@[^\s@{}]+)?\Z", takes="an address for mail")
+        str, limits(max_length=254, pattern=r"\A([^\s@{}]+@[^\s@{}]+)?\Z", takes="an email address")
     ] = ""
     behind: _Networks = ()
     private: Annotated[
-        tuple[
-            Annotated[str, limits(pattern=DOMAIN, takes="a domain in lowercase letters, as fritz.box")], ...
-        ],
+        tuple[Annotated[str, limits(pattern=DOMAIN, takes="a lowercase domain, such as fritz.box")], ...],
         limits(max_length=MOST_DOMAINS),
     ] = ()
 

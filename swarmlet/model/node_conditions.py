@@ -55,47 +55,61 @@ class Meaning(NamedTuple):
     def rule(self) -> str:
         """The cluster's reaction to the ailment."""
         if self.healthy:
-            return "other nodes get new workloads first, and none moves here by itself"
+            return (
+                "other nodes are preferred for new workloads, and no workload moves to this node"
+                " automatically"
+            )
         if self.leaves_s is None:
             return "it gets no new workloads" if self.idle else self.reaction
         first = "it gets no new workloads"
         if not self.idle:
-            first = "others get new workloads first, a batch gives it fewer tasks"
-        return f"{first}, and every {self.leaves_s // 60} min a service moves elsewhere"
+            first = "other nodes are preferred for new workloads, this node gets fewer batch tasks"
+        return f"{first}, and every {self.leaves_s // 60} min one service is moved to another node"
 
 
 MEANINGS = {
     Ailment.READ_ONLY: Meaning(
-        "its disk is read-only", "check its system log, check the disk, and mount it writable", idle=True
+        "the node's disk is read-only",
+        "check the node's system log and its disk, and remount the disk as writable",
+        idle=True,
     ),
-    Ailment.UNWRITABLE: Meaning("it cannot write its disk", "check its system log", idle=True),
-    Ailment.FULL: Meaning("its disk is full", "stop the workload that fills its disk", idle=True),
+    Ailment.UNWRITABLE: Meaning(
+        "the node cannot write to its disk", "check the node's system log", idle=True
+    ),
+    Ailment.FULL: Meaning("the node's disk is full", "stop the workload that is filling the disk", idle=True),
     Ailment.CANNOT_START: Meaning(
         "a problem on the node kept a workload from starting",
         "run  swarmlet doctor  on the node",
-        reaction="others get new workloads first, and what waits there moves to them",
+        reaction="other nodes are preferred for new workloads, and waiting replicas move to those nodes",
     ),
     Ailment.NOEXEC: Meaning(
-        "its data directory is mounted noexec",
-        "mount it without noexec, or set SWARM_DATA_DIR; in a systemd unit name it in ExecPaths=",
-        reaction="it gets no work that brings its own program",
+        "the node's data directory is mounted noexec",
+        "mount the directory without noexec, or set SWARM_DATA_DIR; in a systemd unit, list the directory in"
+        " ExecPaths=",
+        reaction="the node gets no workloads that upload their own executable",
     ),
-    Ailment.BATTERY: Meaning("its battery is nearly empty", "plug it in", idle=True, leaves_s=60),
+    Ailment.BATTERY: Meaning(
+        "the node's battery is nearly empty", "connect the node to power", idle=True, leaves_s=60
+    ),
     Ailment.VOLTAGE: Meaning(
-        "its supply voltage is too low",
-        "give it the board's own power supply and a short cable",
+        "the node's supply voltage is too low",
+        "use the board's official power supply and a short cable",
         leaves_s=600,
     ),
     Ailment.HOT: Meaning(
-        "its CPU is throttled because it is too hot", "cool it, or give it less work", leaves_s=600
+        "the node's CPU is throttled because it is too hot",
+        "improve the node's cooling, or run fewer workloads on it",
+        leaves_s=600,
     ),
-    Ailment.NEARLY_FULL: Meaning("its disk is nearly full", "free some space there"),
+    Ailment.NEARLY_FULL: Meaning("the node's disk is nearly full", "free some disk space on the node"),
     Ailment.NO_METADATA: Meaning(
-        "its cloud's metadata service fails, and it would miss a notice of interruption",
-        "let the agent reach that service; if the machine is in no cloud, set SWARM_CLOUD=off",
+        "the cloud metadata service is failing, and the node would miss an interruption notice",
+        "let the agent reach the metadata service; if the machine is not in a cloud, set SWARM_CLOUD=off",
     ),
     Ailment.METERED: Meaning(
-        "its connection is metered", "if it is not, set SWARM_METERED=no on the node", healthy=True
+        "the node's connection is metered",
+        "if the connection is not metered, set SWARM_METERED=no on the node",
+        healthy=True,
     ),
 }
 #: The ailments that reduce the workloads of a node while they last.
@@ -143,7 +157,7 @@ def explain(names: Collection[str]) -> str:
     explained = [
         f"{meaning.words}, so {meaning.rule}" if meaning.rule else meaning.words for meaning in meanings
     ]
-    unknown = [f"it says {name}" for name in names if name not in MEANINGS]
+    unknown = [f"the node reports {name}" for name in names if name not in MEANINGS]
     return "; ".join(explained + unknown)
 
 

@@ -16,7 +16,7 @@ from swarmlet.model.updates import SETTLE_S, TRIAL_S
 DOWNLOADS: Final = 8
 
 _Text = Annotated[str, Meta(max_length=400, extra={"takes": "a string of at most 400 characters"})]
-_Texts = Annotated[tuple[_Text, ...], Meta(max_length=1000, extra={"takes": "at most 1000 texts"})]
+_Texts = Annotated[tuple[_Text, ...], Meta(max_length=1000, extra={"takes": "at most 1000 strings"})]
 
 
 class NodeUpdateRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

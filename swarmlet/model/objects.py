@@ -11,7 +11,7 @@ from swarmlet.model.responses import View
 from swarmlet.model.spec import limits
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
-_Object = Annotated[dict[str, Any], limits(max_length=100, takes="an object of Kubernetes")]
+_Object = Annotated[dict[str, Any], limits(max_length=100, takes="a Kubernetes object")]
 
 
 class ObjectsRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -84,9 +84,9 @@ def read_manifest(data: bytes) -> Manifest:
     """
     manifest = decoding.from_json(data, Manifest)
     if any(not is_digest(part.sha256) or part.size < 0 for part in manifest.parts()):
-        raise ValueError("it names a part by something else than a SHA-256")
+        raise ValueError("the manifest refers to a part by a digest that is not SHA-256")
     if not (manifest.manifests or manifest.config):
-        raise ValueError("it names nothing")
+        raise ValueError("the manifest is empty")
     return manifest
 
 

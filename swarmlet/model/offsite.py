@@ -25,8 +25,10 @@ NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20,
 MEANINGS: Final = {
     NO_REPOSITORY: "there is no repository at that address any more",
     WRONG_PASSWORD: "the password of the repository is wrong",
-    NOT_OPENED: "the repository does not answer, or refuses its keys",
-    EMPTIED: "a folder has become empty; restore it as the recovery sheet says, or put a file into it",
+    NOT_OPENED: "the repository does not respond, or rejects the credentials",
+    EMPTIED: (
+        "a host folder has become empty; restore it as described in the recovery sheet, or put a file into it"
+    ),
 }
 
 

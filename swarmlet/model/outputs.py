@@ -42,9 +42,9 @@ def undeclared(workload: str, spec: WorkloadFields, path: str) -> SwarmletError:
 
     outputs = ", ".join(spec.outputs or ())
     detail = f"the task has ended, and only its outputs are kept: {outputs or 'it names none'}"
-    hint = "name the path in  outputs  (--outputs PATH), and run the task again"
+    hint = "add the path to  outputs  (--outputs PATH), and run the task again"
     if outputs and {*path} & {*"*?"}:
-        hint = "patterns are not expanded: name each path, or  .  for all outputs"
+        hint = "wildcards are not expanded: specify each path, or  .  for all outputs"
     elif near := difflib.get_close_matches(path[:200], spec.outputs or (), n=1, cutoff=0.75):
         hint = f"did you mean {near[0]}?"
     return error(Code.OUTPUT_NOT_KEPT, workload=workload, path=path, detail=detail, hint=hint)

@@ -103,7 +103,7 @@ def differences_of_copy(request: DeployRequest) -> list[str]:
         "the copy makes no backups automatically": any(
             one.backup and one.backup.schedule for one in request.workloads
         ),
-        f"the copy can only read the shared folders of the original: {', '.join(folders)}": folders,
+        f"the copy has read-only access to the original's host folders: {', '.join(folders)}": folders,
         f"the copy has no domains, so that visitors stay with the original: {few(domains, 5)}": domains,
         "the copy is not privileged, so that it cannot change its host": any(
             map(host_access, request.workloads)

@@ -51,7 +51,7 @@ Text = Annotated[
     str,
     limits(
         max_length=_MOST_TEXT,
-        takes=f"text of at most {_MOST_TEXT} characters (put more into a file on the device)",
+        takes=f"a string of at most {_MOST_TEXT} characters (put longer content into a file on the node)",
         private=True,
     ),
 ]
@@ -71,7 +71,7 @@ User = Annotated[
     limits(
         max_length=65,
         pattern=r"\A[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,31})?\Z",
-        takes="a user of the image by name or number, or user and group as 1000:1000",
+        takes="a user name or id from the image, or user and group such as 1000:1000",
     ),
 ]
 
@@ -96,7 +96,7 @@ class ReadyCheck(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
     port: PortNumber | None = None
     every_s: Annotated[float, limits(ge=1, le=DAY_S, takes="1 to 86400 seconds (1s to 1d)")] = 10.0
-    timeout_s: Annotated[float, limits(gt=0, le=3600, takes="above 0 to 3600 seconds (up to 1h)")] = 3.0
+    timeout_s: Annotated[float, limits(gt=0, le=3600, takes="more than 0 and up to 3600 seconds (1h)")] = 3.0
     retries: Annotated[int, limits(ge=1, le=1000)] = 3
 
 
@@ -127,7 +127,7 @@ class HealthCheck(msgspec.Struct, frozen=True, gc=False):
         float, limits(ge=1, le=DAY_S, flag="--health-interval", takes="1 to 86400 seconds (1s to 1d)")
     ] = 10.0
     timeout_s: Annotated[
-        float, limits(gt=0, le=3600, flag="--health-timeout", takes="above 0 to 3600 seconds (up to 1h)")
+        float, limits(gt=0, le=3600, flag="--health-timeout", takes="more than 0 and up to 3600 seconds (1h)")
     ] = 3.0
     retries: Annotated[int, limits(ge=1, le=1000, flag="--health-retries")] = 3
     start_s: Annotated[
@@ -443,7 +443,7 @@ class Ulimit(enum.StrEnum):
 
 
 Ulimits = Annotated[
-    dict[Ulimit, Annotated[int, limits(ge=-1, le=2**53, takes="a whole number, and -1 for no limit")]],
+    dict[Ulimit, Annotated[int, limits(ge=-1, le=2**53, takes="a whole number, or -1 for no limit")]],
     limits(max_length=len(Ulimit)),
 ]
 

@@ -12,7 +12,10 @@ from swarmlet.model.views import NetworkView
 
 def unserved_ports(unserved: dict[int, str]) -> str:
     """Return a sentence about the published ports that do not lead to a workload, with the reasons."""
-    return f"{closed_ports(unserved)}: it does not lead there, and the cluster keeps trying"
+    return (
+        f"{closed_ports(unserved)}, so connections to that port do not reach the workload; the cluster keeps"
+        " retrying"
+    )
 
 
 def closed_ports(unserved: dict[int, str]) -> str:

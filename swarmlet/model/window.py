@@ -81,19 +81,21 @@ def _spans(
 def _hours(part: str) -> Iterator[Hours]:
     match = _PART.match(part)
     if match is None:
-        raise _invalid(part, "it may be days and two times")
+        raise _invalid(part, "expected days, a start time and an end time")
     begin, end = _minute(part, match["begin"]), _minute(part, match["end"])
     if begin == _DAY:
-        raise _invalid(part, "a day begins at 00:00")
+        raise _invalid(part, "a window cannot start at 24:00 (use 00:00)")
     first = 0 if match["day"] is None else _day(part, match["day"])
     if match["until"] is not None:
         if match["day"] is None or match["last"] is not None:
-            raise _invalid(part, "what ends on a day of its own begins on one: Sat 22:00-Sun 06:00")
+            raise _invalid(
+                part, "a window with an end day also needs a single start day: Sat 22:00-Sun 06:00"
+            )
         minutes = (_day(part, match["until"]) - first) * _DAY + end - begin
         yield Hours(first, begin, minutes if minutes > 0 else minutes + 7 * _DAY)
         return
     if begin == end:
-        raise _invalid(part, "it ends when it begins; a whole day is 00:00-24:00")
+        raise _invalid(part, "the start and end times are equal; a whole day is 00:00-24:00")
     last = 6 if match["day"] is None else first if match["last"] is None else _day(part, match["last"])
     for day in range(first, last + 1 if first <= last else last + 8):
         yield Hours(day % 7, begin, end - begin if begin < end else end - begin + _DAY)

@@ -100,7 +100,9 @@ class Resources(msgspec.Struct, frozen=True, gc=False):
     No other replica uses its ``gpus``.
     """
 
-    cpu: Annotated[float | None, limits(gt=0, le=4096, flag="--cpu", takes="above 0 to 4096 cores")] = None
+    cpu: Annotated[
+        float | None, limits(gt=0, le=4096, flag="--cpu", takes="more than 0 and up to 4096 cores")
+    ] = None
     memory_mb: Annotated[
         int | None,
         limits(ge=1, le=64_000_000, flag="--memory", takes="1 to 64000000 megabytes (1m to 64000g)"),
@@ -256,7 +258,10 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
                 limits(
                     max_length=512,
                     pattern=ASKED,
-                    takes="a device's name or its path below /dev, for a container also with :/dev/PATH",
+                    takes=(
+                        "a device's name or its path under /dev, for a container optionally followed by"
+                        " :/dev/PATH"
+                    ),
                 ),
             ],
             ...,
@@ -279,7 +284,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
                     limits(
                         max_length=1024,
                         pattern=SECRET_FILE,
-                        takes="the name of a file, or a path from / or ./",
+                        takes="a file name, or a path that begins with / or ./",
                     ),
                 ],
                 Called,
@@ -291,7 +296,9 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     folders: Annotated[tuple[Folder, ...], limits(max_length=32, flag="--folder")] | UnsetType = UNSET
     backup: BackupPolicy | UnsetType = UNSET
     pull: (
-        Annotated[str, limits(pattern=PULL, takes="always, never, daily, weekly, or a time as in every_12h")]
+        Annotated[
+            str, limits(pattern=PULL, takes="always, never, daily, weekly, or an interval such as every_12h")
+        ]
         | UnsetType
     ) = UNSET
     pulled: Annotated[Pulled | UnsetType, SET_BY_COORDINATOR] = UNSET

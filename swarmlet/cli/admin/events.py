@@ -35,7 +35,7 @@ def add_events(parser: Parser) -> None:
         "--follow",
         "-f",
         action="store_true",
-        help="keep showing new events (with json one object a line)",
+        help="keep showing new events (JSON output has one object per line)",
     )
     parser.add_argument(
         "--send", metavar="TEXT", help="send this text to every node, which logs it (at most 512 bytes)"
@@ -48,7 +48,9 @@ def events(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
     if args.send is not None:
         api.cluster.send_event(EventRequest(text=args.send))
-        render.say("the event was sent; nodes pass it on to each other, which takes some seconds behind NAT")
+        render.say(
+            "the event was sent; nodes forward it to each other, which can take a few seconds behind NAT"
+        )
         return Exit.DONE
     page = without_next(api.cluster.events(limit=args.limit))
     if args.follow and args.output != "table":

@@ -52,7 +52,10 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not listed.items and args.output in {"table", "wide"}:
         render.say("no problems found")
     for name in (name for one in listed.items if args.output == "table" for name in one.recoverable[:3]):
-        render.say(f"next: if {name} will not come back:  stratoswarm nodes recover {name}")
+        render.say(
+            f"next: if {name} will not come back, restore its apps on other nodes:  stratoswarm nodes"
+            f" recover {name}"
+        )
     return Exit.DONE
 
 

@@ -27,4 +27,4 @@ def agree(consequence: str, question: str, otherwise: str, api: Api, render: Ren
         raise usage_error(consequence + where, "add  --yes  to confirm")
     answer = render.ask(f"{question}{where} ? [y/N] ")
     if answer.strip().lower() not in {"y", "yes"}:
-        raise usage_error("you did not agree", otherwise)
+        raise usage_error("cancelled, because you did not confirm", otherwise)

@@ -39,7 +39,7 @@ def wget(installer: Installer, token: str) -> str:
             f" && printf '%s\\n' \"$s\" && echo join_cluster {address} {token}"
         )
 
-    failed = "error: the cluster did not answer, or not with the script that this line was made for"
+    failed = "error: the cluster did not respond, or its install script does not match this join command"
     attempts = _first_of(installer.addresses, attempt)
     return f"(unset http_proxy https_proxy; {attempts} || echo 'echo {failed} >&2; exit {NO_SCRIPT}') | sh"
 

@@ -9,15 +9,15 @@ from swarmlet.cli.render import Renderer
 
 #: The explanation for each word.
 _MEANINGS: Final = {
-    "suspect": "suspect: the node's heartbeats are late; its workloads stay there until it is down",
-    "lease": "a lease lapses when a node has sent no heartbeat for that long; the node then counts as down",
+    "suspect": "suspect: the node's heartbeats are late; its workloads move only once the node is down",
+    "lease": "lease: how long a node may go without sending a heartbeat before it counts as down",
     "low-data": "low-data: the node sends fewer heartbeats, so it counts as down only after 5 minutes",
     "FROM": "FROM lease: the coordinator detected the event from the node's heartbeats; FROM gossip: other"
     " nodes reported it",
-    "EPOCH": "EPOCH counts how often the replica was given to a node",
+    "EPOCH": "EPOCH counts how many times the replica has been assigned to a node",
     "VERSION": "VERSION is the workload's revision number (1, 2, 3, ...), not the tag of its image",
     "LIMIT": "LIMIT is the memory limit of the replica (--memory)",
-    "points": "the numbers are points: of the nodes that fit, the one with the most gets the replica",
+    "points": "the numbers are scores: a replica is placed on the eligible node with the highest score",
 }
 #: Plain words for parts of a node's score, whose names programs read.
 _PARTS: Final = {

@@ -24,7 +24,7 @@ WHEEL: Final = f"/opt/wheels/swarmlet-{__version__}-*.whl"
 SOCKET_MOUNT: Final = "/var/run/docker.sock:/var/run/docker.sock"
 _BESIDE: Final = "containers.conf"
 #: The consequence of that, for every text that adds the socket.
-SOCKET_MEANS: Final = "a user who may use Docker is root on this device"
+SOCKET_MEANS: Final = "access to Docker is equivalent to root access on this device"
 
 
 class Invitation(NamedTuple):
@@ -116,11 +116,11 @@ _DONE: Final = f"sync; touch {_INSTANCE}/swarmlet-done; sync"
 
 _FOR_DEVICE: Final = (
     "# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with",
-    "# cloud-init. The device joins at its first boot. If the memory control group is off, as in",
-    "# Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.",
+    "# cloud-init. The device joins at its first boot. If the memory cgroup is disabled, as in",
+    "# Raspberry Pi OS, the device enables it in cmdline.txt and reboots once.",
 )
 _FOR_GROUP: Final = (
-    "# User data for a launch template. Each machine joins at its boot, and leaves at its shutdown.",
+    "# User data for a launch template. Each machine joins when it boots, and leaves when it shuts down.",
 )
 
 #: The start of the specification's line.
@@ -191,7 +191,7 @@ def cloud_init(invitation: Invitation) -> str:
         *_block("  - ", commands),
         "power_state:",
         "  mode: reboot",
-        "  message: swarmlet restarts the device to turn on the memory control group",
+        "  message: swarmlet reboots the device to enable the memory cgroup",
         "  condition: test -e /run/swarmlet-restart",
     ]
     return "\n".join(lines) + "\n"
@@ -206,7 +206,7 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     commands = [
         "set -e",
         f"rm -rf {VENV} # a power cut may have left half an installation",
-        "# Until a device without a clock has the time, apt and pip refuse what they fetch.",
+        "# apt and pip reject downloads until a device without a hardware clock has the correct time.",
         "until " + " &&\n  ".join(_install()) + "; do",
         "  sleep 20",
         "  dpkg --configure -a || true",

@@ -45,7 +45,7 @@ class ApiSwitch(NamedTuple):
                 raise
             await port.open(None)
             key, step = "part:other machines are not answered", " stratoswarm cluster api on"
-            return [Note(key, "other machines are not answered", failure.what, step)]
+            return [Note(key, "the API is not available to other machines", failure.what, step)]
         return []
 
     async def turn(self, port: ApiPort, configured: ApiWish | None, address: Address | None) -> str:
@@ -55,7 +55,13 @@ class ApiSwitch(NamedTuple):
         try:
             await asyncio.to_thread(api_address.remember, self.directory, address)
         except OSError as failure:
-            return f"it lasts until the coordinator starts again: {failure.strerror}"
+            return (
+                "this change lasts only until the coordinator restarts, because it could not be saved:"
+                f" {failure.strerror}"
+            )
         if self.is_set and options != configured:
-            return "it lasts until a start with the present --api or STRATOSWARM_API, which decides then"
+            return (
+                "this change lasts only until the coordinator restarts with its current --api or"
+                " STRATOSWARM_API"
+            )
         return ""

@@ -48,7 +48,7 @@ async def authorized_call(
     unknown = sorted(set(request.query).difference(route.query))
     if unknown:
         known = ", ".join(sorted(route.query)) or "none"
-        raise invalid_request(f"the parameter {unknown[0][:40]!r} is not known", f"known: {known}")
+        raise invalid_request(f"unknown parameter {unknown[0][:40]!r}", f"known: {known}")
     key = "" if route.method in SAFE else _key(route, access.actor, request)
     body = await _body(route, request)
     # A user who logs in may be signed in as another one already.
@@ -70,7 +70,10 @@ async def _body(route: Route, request: web.Request) -> Any:
 def _key(route: Route, actor: str, request: web.Request) -> str:
     key = request.headers.get("Idempotency-Key", "")
     if not key or len(key) > MAX_KEY or not (key.isascii() and key.isprintable()):
-        detail = f"a change needs an Idempotency-Key of 1 to {MAX_KEY} printable characters"
+        detail = (
+            f"a request that changes something needs an Idempotency-Key header of 1 to {MAX_KEY} printable"
+            " characters"
+        )
         raise invalid_request(
             detail, "send a new random key for each change, and the same key when you retry it"
         )

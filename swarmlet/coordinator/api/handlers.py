@@ -191,7 +191,7 @@ async def node_history(call: Call[None]) -> HistoryView:
     """``GET /v1/nodes/{ref}/history``."""
     span = call.query.get("span", "hour")
     if span not in {"hour", "week"}:
-        raise invalid_request(f"span is {span[:40]!r}: it may be hour or week", "span=hour")
+        raise invalid_request(f"span is {span[:40]!r}: it must be hour or week", "span=hour")
     return await node_metrics.history(call.context, call.ref, week=span == "week")
 
 
@@ -261,7 +261,9 @@ async def worker(call: Call[None]) -> Upgrade:
 async def apply_deployment(call: Call[DeployRequest]) -> DeploymentView:
     """``POST /v1/deployments``."""
     if call.body.copies and not call.body.dry_run:
-        raise invalid_request("this route makes no copies", "send it to  POST /v1/deployments/copies")
+        raise invalid_request(
+            "this endpoint does not copy volumes", "send the request to  POST /v1/deployments/copies"
+        )
     return await deploy.deploy(call.context, call.body)
 
 

@@ -131,7 +131,7 @@ class ApiPort:
         try:
             await self._listen(options)
         except SwarmletError as failure:
-            logger.warning("users of this machine cannot use their logins: %s", failure.what)
+            logger.warning("users on this machine cannot use their logins: %s", failure.what)
 
     async def _listen(self, options: ApiWish | None) -> None:
         self._listening.close()
@@ -160,9 +160,14 @@ class ApiPort:
 
     def _log(self, options: ApiWish) -> None:
         if any(map(options.proxies.has, ("127.0.0.1", "::1"))):
-            logger.warning("each program on this machine can be any person: STRATOSWARM_API_PROXY names it")
+            logger.warning(
+                "any program on this machine can impersonate any user, because STRATOSWARM_API_PROXY"
+                " includes this machine"
+            )
         if reach := self._reach():
-            logger.info("other machines are answered", extra={"endpoints": ", ".join(reach.endpoints)})
+            logger.info(
+                "the API is available to other machines", extra={"endpoints": ", ".join(reach.endpoints)}
+            )
 
 
 def papers_of(

@@ -122,7 +122,9 @@ class Boards:
 
 def no_websocket(other_way: str) -> SwarmletError:
     """Return the error for a request that is no WebSocket; ``other_way`` ends its advice."""
-    return invalid_request("this route is a WebSocket", f"connect with a WebSocket client{other_way}")
+    return invalid_request(
+        "this endpoint requires a WebSocket connection", f"connect with a WebSocket client{other_way}"
+    )
 
 
 async def opened(request: web.Request) -> web.WebSocketResponse:
@@ -133,7 +135,7 @@ async def opened(request: web.Request) -> web.WebSocketResponse:
     """
     page = web.WebSocketResponse(heartbeat=30, max_msg_size=_LONGEST)
     if not page.can_prepare(request):
-        raise no_websocket(", or name topics by  ?watch=")
+        raise no_websocket(", or list the topics in  ?watch=")
     await page.prepare(request)
     return page
 
@@ -242,7 +244,9 @@ class _Talk:
         elif refusal is not None:
             failure = refusal
         elif len(self._tasks) >= MOST:
-            failure = invalid_request(f"a connection can watch {MOST} topics at most", "end one of them")
+            failure = invalid_request(
+                f"a connection can watch at most {MOST} topics", "stop watching one of the topics"
+            )
         else:
             showing = self._show_lines(request) if topic is None else self._show_board(request)
             self._tasks[request.id] = asyncio.create_task(self._send(request.id, showing))

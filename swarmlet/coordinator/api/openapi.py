@@ -49,39 +49,51 @@ def _number(low: int, high: int | None = None) -> Object:
 
 #: The schema and the meaning of each parameter of a query, by its name or by a path and its name.
 QUERIES: Final[dict[str, tuple[Object, str]]] = {
-    "about": (_TEXT, "As `people`, and only records that have this id of a node or a workload."),
-    "after": (_TEXT, "The `next` of the page before."),
-    "all": (_FLAG, "Also list past nodes, ended workloads, or routine records."),
+    "about": (_TEXT, "Like `people`, but only the records that mention this node or workload id."),
+    "after": (_TEXT, "The `next` value of the previous page."),
+    "all": (_FLAG, "Also list removed nodes, finished workloads, or routine records."),
     "before": (_number(1, 2**62), "List only records with a lower number."),
-    "block": (_FLAG, "Refuse the node's hardware until it is allowed again."),
-    "by": (_TEXT, "The coordinator that gets the vote."),
-    "follow": (_FLAG, "Go on as more is written."),
-    "leave-volumes": (_FLAG, "Let replicas begin elsewhere with empty volumes."),
-    "limit": (_number(1, paging.MOST), "The most rows of a page; the answer then has `next`."),
-    "node": (_TEXT, "The node, where several lend the folder."),
-    "offset": (_number(0, MOST_BYTES), "The bytes of the file before this part."),
-    "parts": (_FLAG, "Send unfinished lines at once."),
-    "people": (_FLAG, "List only what users did, each with a `sentence`; the chain is not checked."),
-    "port": (_number(1, 65535), "The port; by default the workload's own."),
-    "previous": (_FLAG, "Read the output of an earlier run."),
-    "prune": (_FLAG, "List only the objects that `deploy --prune` leaves."),
+    "block": (_FLAG, "Block the node's hardware from joining until it is allowed again."),
+    "by": (_TEXT, "The coordinator that takes over the vote in leader elections."),
+    "follow": (_FLAG, "Keep streaming new output."),
+    "leave-volumes": (_FLAG, "Allow replicas to start on other nodes with empty volumes."),
+    "limit": (
+        _number(1, paging.MOST),
+        "The maximum number of rows per page. If there are more, the response has `next`.",
+    ),
+    "node": (_TEXT, "The node to use, if several nodes share the host folder."),
+    "offset": (_number(0, MOST_BYTES), "The position of this chunk in the file, in bytes."),
+    "parts": (_FLAG, "Send incomplete lines immediately."),
+    "people": (
+        _FLAG,
+        "List only actions by users, each with a `sentence`. The log's hash chain is not verified.",
+    ),
+    "port": (_number(1, 65535), "The port to connect to. Defaults to the workload's port."),
+    "previous": (_FLAG, "Read the logs of the previous run."),
+    "prune": (_FLAG, "List only the objects that `deploy --prune` keeps."),
     "replica": (_number(0), "The number of one replica."),
-    "since": (_number(0, LATEST_MS), "Leave out lines before this time, in Unix milliseconds."),
-    "size": (_number(0, MOST_BYTES), "The bytes of the whole file."),
+    "since": (_number(0, LATEST_MS), "Omit lines before this time, in Unix milliseconds."),
+    "size": (_number(0, MOST_BYTES), "The size of the whole file, in bytes."),
     "span": ({"type": "string", "enum": ["hour", "week"], "default": "hour"}, "How far to look back."),
-    "tail": (_number(0, MOST_LINES), "Begin with so many last lines."),
-    "verify": (_FLAG | {"default": True}, "Check the chain of all records."),
-    "view": ({"type": "string", "enum": ["brief", "full"], "default": "full"}, "The fields of a row."),
+    "tail": (_number(0, MOST_LINES), "Start with this many of the most recent lines."),
+    "verify": (_FLAG | {"default": True}, "Verify the hash chain of all records."),
+    "view": (
+        {"type": "string", "enum": ["brief", "full"], "default": "full"},
+        "Which fields each row includes.",
+    ),
     "wait": (
         {"type": "string", "enum": ["started", "ended"]},
-        "Answer once the workload is no longer starting, or has ended; after half a second in any case.",
+        "Respond once the workload has started or has finished, but after half a second at the latest.",
     ),
     "watch": (_TEXT, 'The topics for server-sent events, as `[{"id": 1, "topic": "nodes"}]`.'),
-    "where": (_TEXT, "Constraints with commas between them, as `room==lab`."),
+    "where": (_TEXT, "Comma-separated constraints, such as `room==lab`."),
     "work": (_FLAG, "Also list deployments, restarts and failures of workloads."),
-    "/v1/audit limit": (_number(1, paging.MOST_RECORDS), "The most records of a page."),
-    "/v1/events after": (_number(0, 2**62), "The number of the last known event."),
-    "/v1/events limit": (_number(1, paging.MOST_RECORDS), "The most events; without `after` the newest."),
+    "/v1/audit limit": (_number(1, paging.MOST_RECORDS), "The maximum number of records per page."),
+    "/v1/events after": (_number(0, 2**62), "List only events with a higher number."),
+    "/v1/events limit": (
+        _number(1, paging.MOST_RECORDS),
+        "The maximum number of events. Without `after`, the newest events are returned.",
+    ),
 }
 _REQUIRED: Final = frozenset({"size"})
 
@@ -89,24 +101,30 @@ _REQUIRED: Final = frozenset({"size"})
 _PARAMETERS: Final[dict[str, tuple[Object, str]]] = {
     "digest": (_TEXT | {"pattern": "^[0-9a-f]{64}$"}, "The SHA-256 of the file."),
     "id": (_TEXT, "The id."),
-    "jti": (_TEXT, "The id of the token, or its beginning."),
+    "jti": (_TEXT, "The token's id, or a prefix of the id."),
     "name": (_TEXT, "The name."),
     "other": (_TEXT, "The name or the id of the other node."),
-    "ref": (_TEXT, "A name, an id, or the beginning of an id."),
+    "ref": (_TEXT, "A name, an id, or a prefix of an id."),
     "replica": (_number(0), "The number of the replica."),
-    "workload": (_TEXT, "The name under which the volume is kept."),
+    "workload": (_TEXT, "The name of the workload that the volume is stored under."),
 }
 
 #: The statuses of errors, each with its name in the document and its meaning.
 ERRORS: Final = {
-    HTTPStatus.BAD_REQUEST: ("BadRequest", "The request is malformed, or asks for what cannot be."),
+    HTTPStatus.BAD_REQUEST: ("BadRequest", "The request is malformed or invalid."),
     HTTPStatus.UNAUTHORIZED: ("Unauthorized", "The token is missing, wrong or expired."),
-    HTTPStatus.FORBIDDEN: ("Forbidden", "The sender may not do that, or the cluster refuses it."),
-    HTTPStatus.NOT_FOUND: ("NotFound", "There is no such thing."),
-    HTTPStatus.CONFLICT: ("Conflict", "The state of a workload or a node does not allow that."),
+    HTTPStatus.FORBIDDEN: ("Forbidden", "The caller lacks permission, or the cluster refuses the request."),
+    HTTPStatus.NOT_FOUND: ("NotFound", "The resource does not exist."),
+    HTTPStatus.CONFLICT: (
+        "Conflict",
+        "The request conflicts with the current state of a workload or a node.",
+    ),
     HTTPStatus.REQUEST_ENTITY_TOO_LARGE: ("TooLarge", "The body is too large."),
-    HTTPStatus.TOO_MANY_REQUESTS: ("TooMany", "There were too many wrong tokens, or are too many watches."),
-    HTTPStatus.INTERNAL_SERVER_ERROR: ("Fault", "The coordinator has a fault."),
+    HTTPStatus.TOO_MANY_REQUESTS: (
+        "TooMany",
+        "Too many invalid tokens were sent, or too many watches are open.",
+    ),
+    HTTPStatus.INTERNAL_SERVER_ERROR: ("Fault", "An internal error occurred in the coordinator."),
     HTTPStatus.SERVICE_UNAVAILABLE: ("Unavailable", "A node, the leader or the disk is not available."),
 }
 
@@ -114,27 +132,34 @@ _KEY: Final = {
     "name": "Idempotency-Key",
     "in": "header",
     "required": True,
-    "description": "A random text for each change. A repeat with the same key changes nothing more.",
+    "description": "A random string for each change. A retry with the same key does not repeat the change.",
     "schema": {"type": "string", "minLength": 1, "maxLength": MAX_KEY, "pattern": "^[!-~]([ -~]*[!-~])?$"},
 }
 _BEARER: Final = {
     "type": "http",
     "scheme": "bearer",
-    "description": "The access token of a person or a robot. The admin socket needs none.",
+    "description": "The access token of a user or a robot account. Not needed on the admin socket.",
 }
 #: The answers that are no JSON, by their statuses.
 _STREAMS: Final[dict[object, dict[str, Object]]] = {
     bytes: {
         "200": {
             "description": "Data as it arrives.",
-            "headers": {MARK: {"description": "Precedes an error at the end of the data.", "schema": _TEXT}},
+            "headers": {
+                MARK: {
+                    "description": "A marker that precedes the error if the stream fails.",
+                    "schema": _TEXT,
+                }
+            },
             "content": {"text/plain": {"schema": _TEXT}},
         }
     },
-    Upgrade: {"101": {"description": f"The connection carries bytes from now on (`{PROTOCOL}`)."}},
-    Shell: {"101": {"description": "A WebSocket whose binary messages are those of a terminal."}},
+    Upgrade: {"101": {"description": f"The connection switches to a raw byte stream (`{PROTOCOL}`)."}},
+    Shell: {"101": {"description": "A WebSocket whose binary messages carry terminal input and output."}},
     Live: {
-        "101": {"description": "A WebSocket, over which the client names topics and gets their changes."},
+        "101": {
+            "description": "A WebSocket on which the client subscribes to topics and receives their changes."
+        },
         "200": {"description": "Server-sent events, with `watch`.", "content": {"text/event-stream": {}}},
     },
 }
@@ -209,7 +234,7 @@ def _rights(route: Route) -> str:
     if route.role is Role.NONE:
         return "Needs no token."
     needs = f"Needs the role {route.role.name.lower()}{' with the right to exec' if route.exec else ''}."
-    return f"{needs} Users of a part of the cluster may use it too." if route.part else needs
+    return f"{needs} Restricted users may also call this endpoint." if route.part else needs
 
 
 def _parameters(route: Route) -> Iterator[Object]:

@@ -191,7 +191,7 @@ async def _handle(request: web.Request, handler: Any) -> web.StreamResponse:
     except SwarmletError as failure:
         return _error(failure)
     except web.HTTPRequestEntityTooLarge:
-        detail = f"its body is larger than {MAX_BODY} bytes"
+        detail = f"the request body is larger than {MAX_BODY} bytes"
         return _error(invalid_request(detail, "send a smaller request"), status=413)
     except web.HTTPException as refusal:
         return _error(answers.no_such_route(request.method, request.path), status=refusal.status)

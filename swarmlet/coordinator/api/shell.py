@@ -93,6 +93,6 @@ class _Terminal:
         """Send without waiting: a command may read no input until the page has confirmed its output."""
         writer = self._node.writer
         if writer.transport.get_write_buffer_size() > _MOST_UNREAD:
-            raise error(Code.EXEC_CUT_OFF, workload=self._name, detail="it does not read its input")
+            raise error(Code.EXEC_CUT_OFF, workload=self._name, detail="the command does not read its input")
         if not writer.is_closing():
             writer.write(part)

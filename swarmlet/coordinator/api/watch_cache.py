@@ -81,8 +81,10 @@ class Board:
             except SwarmletError as failure:
                 self._fail(failure)
             except Exception as bug:
-                logger.exception("the data of a page could not be read")
-                self._fail(error(Code.INTERNAL, detail=f"{type(bug).__name__} while looking"))
+                logger.exception("failed to read the data for the dashboard")
+                self._fail(
+                    error(Code.INTERNAL, detail=f"{type(bug).__name__} while reading the watched data")
+                )
             await asyncio.sleep(max(PAUSE_S, (self._clock.boot() - began) / _SHARE))
 
     def _fail(self, failure: SwarmletError) -> None:

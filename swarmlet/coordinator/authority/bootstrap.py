@@ -77,7 +77,7 @@ async def _found(directory: Path, name: str, clock: Clock) -> ClusterRecord:
         )
         founded = await store.read(queries.cluster)
     if founded is None:
-        raise error(Code.INTERNAL, detail="the cluster that was just founded is not there")
+        raise error(Code.INTERNAL, detail="the newly created cluster is missing from the database")
     return founded
 
 

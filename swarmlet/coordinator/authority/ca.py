@@ -97,7 +97,7 @@ def check_csr(csr: bytes) -> CheckedCsr:
             (strictly: no small-order key, no second form of a signature).
     """
     if len(csr) > MAX_CSR:
-        raise BadCsrError(f"the request has {len(csr)} bytes, at most {MAX_CSR} are read")
+        raise BadCsrError(f"the certificate request is {len(csr)} bytes long, and the limit is {MAX_CSR}")
     try:
         parsed = x509.load_der_x509_csr(csr)
         # Check this before loading the key, because loading a 16,384-bit RSA key is expensive.
@@ -105,12 +105,12 @@ def check_csr(csr: bytes) -> CheckedCsr:
         key = parsed.public_key() if is_ed25519 else None
         signed, signature = parsed.tbs_certrequest_bytes, parsed.signature
     except (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion) as failure:
-        raise BadCsrError("the request cannot be read") from failure
+        raise BadCsrError("the certificate request cannot be parsed") from failure
     if not isinstance(key, Ed25519PublicKey):
-        raise BadCsrError("the request is not for an Ed25519 key, signed with it")
+        raise BadCsrError("the certificate request must be for an Ed25519 key, and signed with that key")
     public_key = key.public_bytes_raw()
     if not _native.verify(public_key, signed, signature):
-        raise BadCsrError("the request is not signed by its own key")
+        raise BadCsrError("the certificate request is not signed by its own key")
     return CheckedCsr(public_key)
 
 
@@ -369,7 +369,7 @@ def _name(common_name: str, cluster_id: str) -> x509.Name:
 def _cluster_id(certificate: x509.Certificate) -> str:
     attributes = certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
     if len(attributes) != 1:
-        raise ValueError("the root does not name its cluster")
+        raise ValueError("the root certificate does not contain a cluster id")
     return str(attributes[0].value)
 
 
@@ -420,11 +420,11 @@ def _seal(kek: bytes, label: str, key: Ed25519PrivateKey, random: Random) -> str
 def _unseal(kek: bytes, label: str, certificate: x509.Certificate, closed: bytes) -> Ed25519PrivateKey:
     public_key = certificate.public_key()
     if not isinstance(public_key, Ed25519PublicKey) or len(closed) <= _NONCE:
-        raise ValueError("the certificate or its sealed key is not of this authority")
+        raise ValueError("the certificate or its encrypted key does not belong to this certificate authority")
     try:
         key_bytes = AESGCM(checked(kek)).decrypt(closed[:_NONCE], closed[_NONCE:], _bound(label, public_key))
     except InvalidTag as failure:
-        raise SealError(f"the sealed key of the {label} does not open") from failure
+        raise SealError(f"the key of the {label} cannot be decrypted") from failure
     return Ed25519PrivateKey.from_private_bytes(key_bytes)
 
 

@@ -90,7 +90,7 @@ class Stamp:
         """
         for name, length in self._lengths.items():
             if len(fields[name]) != length:
-                raise ValueError(f"{name} has {len(fields[name])} bytes where {length} belong")
+                raise ValueError(f"{name} is {len(fields[name])} bytes long, but must be {length}")
         parts = [self._between[0]]
         for name, text in zip(self._fields, self._between[1:], strict=True):
             parts += (fields[name], text)

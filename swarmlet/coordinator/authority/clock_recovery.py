@@ -40,7 +40,7 @@ async def revoke_unborn(apply: Apply, tokens: Iterable[TokenRecord], now_ms: int
         if token.revoked_ms is None and token.created_ms > now_ms + EARLY_MS:
             await apply(RevokeToken(at_ms=now_ms, actor=ACTOR, jti=token.jti))
             logger.warning(
-                "a token was revoked: it was minted while this machine's clock was ahead",
+                "revoked a token that was created while this machine's clock was ahead",
                 extra={"token": token.jti[:12]},
             )
 

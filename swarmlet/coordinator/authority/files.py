@@ -146,7 +146,7 @@ class AuthorityFiles:
             with path.open("rb") as file:
                 return file.read(_LONGEST).decode("ascii")
         except UnicodeDecodeError as failure:
-            raise error(Code.KEY_DAMAGED, path=str(path), detail="it is not text") from failure
+            raise error(Code.KEY_DAMAGED, path=str(path), detail="the file is not a text file") from failure
         except OSError as failure:
             raise error(Code.KEY_UNREADABLE, path=str(path), detail=failure.strerror or "?") from failure
 

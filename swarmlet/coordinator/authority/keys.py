@@ -55,7 +55,7 @@ class Keys(NamedTuple):
         """
         if cluster is None:
             raise error(Code.CLUSTER_MISSING, path=str(directory))
-        detail = "it is of another cluster than the database"
+        detail = "the file and the database belong to different clusters"
         if cluster.root != self.authority.root:
             raise error(Code.KEY_DAMAGED, path=str(directory / "ca"), detail=detail)
         if self.tokens.kid.hex() not in cluster.token_keys:

@@ -31,7 +31,7 @@ def should_renew(now_ms: int, signed_ms: int) -> bool:
 _NO_ROOT_KEY = Note(
     "part:a new intermediate certificate needs the root key",
     "a new intermediate certificate needs the root key",
-    "copy ca/root.key back for one start",
+    "put ca/root.key back into the data directory, and restart the coordinator once",
 )
 
 
@@ -77,7 +77,7 @@ class Leaf:
         try:
             renewed = await asyncio.to_thread(self._files.renew, now_ms, believed_ms)
         except UnreachableError as failure:
-            logger.warning("a new intermediate certificate is not used yet", extra={"why": failure.what})
+            logger.warning("the new intermediate certificate is not in use yet", extra={"why": failure.what})
             return False
         if renewed is None:
             if not self._lacks_root_key:
@@ -85,7 +85,7 @@ class Leaf:
             self._lacks_root_key = True
             return False
         self.authority, self._lacks_root_key = renewed, False
-        logger.info("the root signed a new intermediate certificate")
+        logger.info("signed a new intermediate certificate with the root key")
         return True
 
     def notes(self) -> list[Note]:
@@ -111,4 +111,4 @@ class Leaf:
                 if renewed:
                     await signed(self.authority)
             except SwarmletError as failure:
-                logger.warning("a certificate was not renewed: %s", failure)
+                logger.warning("failed to renew a certificate: %s", failure)

@@ -50,8 +50,9 @@ class UnusableError(ValueError):
     """A file cannot be restored; the message has the reason, and ``hint`` the advice."""
 
     def __init__(self, detail: str, hint: str = "") -> None:
-        self.hint = (
-            hint or "restore another copy; the whole ones pass  tar -xf FILE && sha256sum -c SHA256SUMS"
+        self.hint = hint or (
+            "restore another copy; to check that a copy is intact, run  tar -xf FILE && sha256sum -c"
+            " SHA256SUMS"
         )
         super().__init__(detail)
 
@@ -87,12 +88,13 @@ def read_manifest(data: bytes) -> Manifest:
         form = msgspec.json.decode(data, type=_Form)
         if form.format > FORMAT:
             raise UnusableError(
-                f"it has the form {form.format} of version {form.version[:40]}, this version reads {FORMAT}",
+                f"the backup has format {form.format} (written by version {form.version[:40]}), but this"
+                f" version reads only format {FORMAT}",
                 "install that version or a newer one, then run the same command again",
             )
         return msgspec.json.decode(data, type=Manifest)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        raise UnusableError(f"its {MANIFEST} is damaged") from None
+        raise UnusableError(f"{MANIFEST} in the backup is damaged") from None
 
 
 def write_sums(digests: Mapping[str, str]) -> bytes:
@@ -112,7 +114,7 @@ def read_sums(data: bytes) -> dict[str, str]:
     has_valid_names = all(name == content_name(digests[name]) for name in content)
     # Other characters than a newline end a line too.
     if names != (MANIFEST, DATABASE, KEYS) or not has_valid_names or data != write_sums(digests):
-        raise UnusableError(f"its {SUMS} are damaged")
+        raise UnusableError(f"{SUMS} in the backup is damaged")
     return digests
 
 
@@ -156,26 +158,34 @@ def read_header(block: bytes, expected: str) -> int:
         raise (_not_a_backup(block) if is_first else _damaged(block, expected)) from None
     if entry.name != expected or not entry.isreg():
         found_name = ascii(entry.name[:60])
-        problem = "it is an archive of something else" if is_first else "it holds other files than a backup"
-        raise UnusableError(f"{problem}: {found_name}", "name a file that  stratoswarm cluster backup  wrote")
+        problem = (
+            "the archive is not a cluster backup" if is_first else "the archive contains an unexpected file"
+        )
+        raise UnusableError(
+            f"{problem}: {found_name}", "specify a file that was created by  stratoswarm cluster backup"
+        )
     if block != header(expected, entry.size, int(entry.mtime) * 1000):
         raise _damaged(block, expected)
     if entry.size > _MOST_BYTES.get(expected, entry.size):
-        raise UnusableError(f"its {expected} would be {entry.size} bytes long")
+        raise UnusableError(f"{expected} in the backup has an invalid size of {entry.size} bytes")
     return entry.size
 
 
 def _not_a_backup(block: bytes) -> UnusableError:
     if block.startswith(b"\x1f\x8b"):
-        return UnusableError("it is compressed", "gunzip -c FILE | stratoswarm cluster restore -")
+        return UnusableError("the file is compressed", "gunzip -c FILE | stratoswarm cluster restore -")
     if not block or block.startswith(MANIFEST.encode()):
         return _damaged(block, MANIFEST)
     return UnusableError(
-        "it is not a backup of a cluster", "name a file that  stratoswarm cluster backup  wrote"
+        "the file is not a cluster backup", "specify a file that was created by  stratoswarm cluster backup"
     )
 
 
 def _damaged(block: bytes, expected: str) -> UnusableError:
     if not block:
-        return UnusableError("it is empty" if expected == MANIFEST else "it is cut short")
-    return UnusableError("it is cut short" if len(block) < BLOCK else f"it is damaged before its {expected}")
+        return UnusableError("the file is empty" if expected == MANIFEST else "the file is truncated")
+    return UnusableError(
+        "the file is truncated"
+        if len(block) < BLOCK
+        else f"the archive is damaged before the entry {expected}"
+    )

@@ -184,11 +184,13 @@ def _keys(directory: Path) -> dict[str, bytes]:
         except FileNotFoundError:
             if name in archive_format.NEEDED:
                 raise UnfitError(
-                    f"{directory / name} is missing", "copy it back from where you keep it"
+                    f"{directory / name} is missing", "restore that file from your own copy"
                 ) from None
         except OSError as failure:
             detail = f"{directory / name} cannot be read: {(failure.strerror or '?').lower()}"
-            raise UnfitError(detail, "run it as root, or as the user of the coordinator") from None
+            raise UnfitError(
+                detail, "run the command as root, or as the user that runs the coordinator"
+            ) from None
     return keys
 
 
@@ -198,8 +200,8 @@ def _cluster_in(copy: Path, keys: DataKeys, directory: Path) -> ClusterRecord | 
     except SwarmletError as failure:
         if failure.code != Code.KEY_DAMAGED:
             raise
-        detail = f"{directory / coordinator_paths.DATA_KEYS} is of another cluster than the database"
-        raise UnfitError(detail, "copy the right one back") from None
+        detail = f"{directory / coordinator_paths.DATA_KEYS} and the database belong to different clusters"
+        raise UnfitError(detail, "restore this cluster's file from your own copy") from None
 
 
 def _data_keys(keys: dict[str, bytes], directory: Path) -> DataKeys:
@@ -214,13 +216,14 @@ def _data_keys(keys: dict[str, bytes], directory: Path) -> DataKeys:
             return DataKeys.from_text(keys[coordinator_paths.DATA_KEYS].decode("ascii", "replace"), kek)
         if holds_sealed(directory / archive_format.DATABASE):
             raise UnfitError(
-                f"{directory / coordinator_paths.DATA_KEYS} is missing", "copy it back from where you keep it"
+                f"{directory / coordinator_paths.DATA_KEYS} is missing",
+                "restore that file from your own copy",
             )
         new_keys = DataKeys.new()
         keys[coordinator_paths.DATA_KEYS] = new_keys.to_text(kek).encode()
     except ValueError as failure:
-        detail = f"secrets/kek does not open {coordinator_paths.DATA_KEYS}: {failure}"
-        raise UnfitError(detail, "copy the key files back from where you keep them") from None
+        detail = f"secrets/kek cannot decrypt {coordinator_paths.DATA_KEYS}: {failure}"
+        raise UnfitError(detail, "restore the key files from your own copy") from None
     return new_keys
 
 
@@ -232,10 +235,13 @@ def _check_keys(keys: dict[str, bytes], cluster: ClusterRecord, directory: Path)
     try:
         authority = ca.restore(Sealed(root, None, intermediate), keys["secrets/kek"], os.urandom)
     except ValueError as failure:
-        detail = f"{directory}/secrets/kek does not open {directory}/ca: {failure}"
-        raise UnfitError(detail, "copy the key files back from where you keep them") from None
+        detail = f"{directory}/secrets/kek cannot decrypt {directory}/ca: {failure}"
+        raise UnfitError(detail, "restore the key files from your own copy") from None
     if authority.root != cluster.root:
-        raise UnfitError(f"{directory}/ca is of another cluster than the database", "copy the right one back")
+        raise UnfitError(
+            f"{directory}/ca and the database belong to different clusters",
+            "restore this cluster's ca directory from your own copy",
+        )
 
 
 # ---- files
@@ -248,10 +254,10 @@ class UnfitError(Exception):
 def _check_target(target: Path, name: str) -> None:
     if target.is_dir():
         raise UnfitError(
-            "it is a directory", f"stratoswarm cluster backup {name.rstrip('/')}/cluster-backup.tar"
+            "the path is a directory", f"stratoswarm cluster backup {name.rstrip('/')}/cluster-backup.tar"
         )
     if target.exists() and not stat.S_ISREG(target.stat().st_mode):
-        raise UnfitError("it is not a file", f"stratoswarm cluster backup - > {name}")
+        raise UnfitError("the path is not a regular file", f"stratoswarm cluster backup - > {name}")
 
 
 @contextlib.contextmanager
@@ -265,7 +271,9 @@ def _draft_directory(target: Path) -> Iterator[Path]:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise UnfitError("another backup is being written there", "wait for it to end") from None
+            raise UnfitError(
+                "another backup is being written to the same path", "wait until that backup has finished"
+            ) from None
         _clear(directory)
         try:
             yield directory
@@ -291,7 +299,7 @@ def _catalogue_errors(name: str) -> Iterator[None]:
     """Convert failures into ``SWL-622``."""
     piped = name == "-"
     path_text = "on standard output" if piped else name
-    kept = "the output so far is not a backup" if piped else "the file that was there before is still there"
+    kept = "the output so far is not a backup" if piped else "the previous file is unchanged"
     try:
         yield
     except UnfitError as failure:
@@ -301,15 +309,19 @@ def _catalogue_errors(name: str) -> Iterator[None]:
         if failure.code in {Code.USAGE, Code.CLUSTER_MISSING}:
             raise
         hint = _NEWER if failure.code == Code.STORE_NEWER else failure.next
-        detail = "its disk is full" if failure.code == Code.DISK_FULL and not piped else failure.what
+        detail = "the disk is full" if failure.code == Code.DISK_FULL and not piped else failure.what
         raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from failure
     except OSError as failure:
-        detail, hint = (failure.strerror or str(failure)).lower(), "choose a path that can be written"
+        detail, hint = (failure.strerror or str(failure)).lower(), "choose a writable path"
         if failure.errno in _DISK_FULL_ERRORS:
-            detail = f"no room in {tempfile.gettempdir()} or behind the pipe" if piped else "its disk is full"
+            detail = (
+                f"no space left in {tempfile.gettempdir()} or at the pipe's destination"
+                if piped
+                else "the disk is full"
+            )
             hint = "free some space or choose another disk, then run the same command again"
         elif piped:
-            hint = "check why the command behind the pipe exited, then run the backup again"
+            hint = "check why the command that reads the pipe exited, then run the backup again"
         elif failure.errno == errno.ENOENT:
             hint = f"mkdir -p {Path(name).parent}"
         raise error(Code.BACKUP_UNWRITTEN, path=path_text, kept=kept, detail=detail, hint=hint) from failure

@@ -38,10 +38,10 @@ def unseal(passphrase: bytes, closed: bytes, beside: bytes) -> bytes:
     try:
         return _cipher(passphrase, salt).decrypt(nonce, rest, _DOMAIN + beside)
     except (InvalidTag, ValueError) as failure:
-        raise SealError("the passphrase does not open the keys") from failure
+        raise SealError("the keys cannot be decrypted with this passphrase") from failure
 
 
 def _cipher(passphrase: bytes, salt: bytes) -> AESGCM:
     if not passphrase:
-        raise SealError("an empty passphrase closes nothing")
+        raise SealError("the passphrase must not be empty")
     return AESGCM(Scrypt(salt=salt, length=32, n=_COST, r=_BLOCK, p=_TIMES).derive(passphrase))

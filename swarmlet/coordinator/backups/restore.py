@@ -176,14 +176,16 @@ class _Archive:
             unseal(passphrase, sealed_keys, archive_format.write_sums(other_digests)), type=dict[str, bytes]
         )
         if not set(archive_format.NEEDED) <= set(keys) <= set(archive_format.KEY_FILES):
-            raise UnusableError(f"its {archive_format.KEYS} holds other files than a backup does")
+            raise UnusableError(f"{archive_format.KEYS} in the backup contains unexpected files")
         return keys
 
     def _copy(self, name: str, write: Callable[[bytes], object], free: int | None = None) -> None:
         """Pass a file to ``write``, which has room for ``free`` bytes, and check its digest."""
         remaining = size = archive_format.read_header(self._file.read(archive_format.BLOCK), name)
         if free is not None and size > free:
-            detail = f"it needs {size / 1e6:.1f} MB more and its disk has {free / 1e6:.1f} MB left"
+            detail = (
+                f"the restore needs {size / 1e6:.1f} MB more, and the disk has only {free / 1e6:.1f} MB free"
+            )
             raise _TakenError(detail, "free some space, or choose another disk with --data-dir")
         digest = sha256()
         while remaining:
@@ -203,17 +205,17 @@ class _Archive:
     def _skip_padding(self, size: int) -> None:
         """Read and check the padding after a file, or at the end."""
         if any(self._read_exactly(size)):
-            raise UnusableError("it holds something beside the files of a backup")
+            raise UnusableError("the archive contains unexpected data besides the backup's files")
 
     def _read_exactly(self, size: int) -> bytes:
         data = self._file.read(size)
         if len(data) < size:
-            raise UnusableError("it is cut short")
+            raise UnusableError("the file is truncated")
         return data
 
     def _verify(self, name: str, digest: str) -> None:
         if self._digests[name] != digest:
-            raise UnusableError(f"its {name} is damaged")
+            raise UnusableError(f"{name} in the backup is damaged")
 
 
 def _new_file(path: Path) -> BinaryIO:
@@ -229,12 +231,14 @@ def _check(unpacked: Path, manifest: Manifest) -> None:
     except SwarmletError as failure:
         if failure.code == Code.STORE_NEWER:
             hint = f"install version {manifest.version} or a newer one, then run the same command again"
-            raise UnusableError("its database is of a newer version than this one", hint) from None
+            raise UnusableError(
+                "the backup's database was written by a newer version of Swarmlet", hint
+            ) from None
         if failure.code == Code.DISK_FULL:
             raise
-        raise UnusableError(f"its files do not fit together: {failure.what}") from failure
+        raise UnusableError(f"the files in the backup do not match each other: {failure.what}") from failure
     if cluster is None or cluster.cluster_id != manifest.cluster_id:
-        raise UnusableError("its database is of another cluster than it says")
+        raise UnusableError("the backup's database and manifest belong to different clusters")
 
 
 def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
@@ -261,7 +265,7 @@ def _brings_node(unpacked: Path, directory: Path) -> bool:
     """Return whether the backup has a node; refuse it if the directory has a node of its own."""
     has_node = (unpacked / coordinator_paths.NODE).exists()
     if has_node and (directory / coordinator_paths.NODE).exists():
-        detail = "there is a node in it, and the backup brings another one"
+        detail = "the directory already contains a node, and the backup contains a different node"
         raise _TakenError(detail, _move_command(directory, [coordinator_paths.NODE]))
     return has_node
 
@@ -322,7 +326,8 @@ def _clear(directory: Path) -> None:
     existing = _cluster_files(directory)
     if existing:
         raise _TakenError(
-            f"there is a cluster in it ({', '.join(existing)})", _move_command(directory, existing)
+            f"the directory already contains a cluster ({', '.join(existing)})",
+            _move_command(directory, existing),
         )
 
 
@@ -336,8 +341,8 @@ def _move_command(directory: Path, existing: list[str]) -> str:
             f"{directory}/{name}*" if name == archive_format.DATABASE else f"{directory}/{name}"
             for name in existing
         )
-        return f"mkdir {directory}/old && mv {paths} {directory}/old  and the same command again"
-    return f"mv {directory} {_unused_name(directory)}  and the same command again"
+        return f"mkdir {directory}/old && mv {paths} {directory}/old  and then run the same command again"
+    return f"mv {directory} {_unused_name(directory)}  and then run the same command again"
 
 
 def _unused_name(directory: Path) -> Path:
@@ -376,7 +381,7 @@ def _opened(name: str) -> Iterator[BinaryIO]:
     try:
         file = open(name, "rb")  # noqa: PTH123, SIM115 - closed below
     except OSError as failure:
-        hint = "name a file that  stratoswarm cluster backup  wrote"
+        hint = "specify a file that was created by  stratoswarm cluster backup"
         raise UnusableError((failure.strerror or "?").lower(), hint) from None
     with file:
         yield file
@@ -398,16 +403,16 @@ def _catalogue_errors(name: str, directory: Path) -> Iterator[None]:
     except SwarmletError as failure:
         if failure.code != Code.ALREADY_RUNNING:
             raise
-        detail_running = f"a coordinator uses it (process {failure.fields['pid']})"
+        detail_running = f"a running coordinator (process {failure.fields['pid']}) is using the directory"
         move_command = f"mv {directory} {_unused_name(directory)}"
         hint = f"choose another directory with --data-dir, or run  stratoswarm down  and  {move_command}"
         raise error(Code.RESTORE_OCCUPIED, path=str(directory), detail=detail_running, hint=hint) from None
     except OSError as failure:
         is_disk_full = failure.errno in _NO_ROOM
-        detail = "its disk is full" if is_disk_full else (failure.strerror or str(failure)).lower()
+        detail = "the disk is full" if is_disk_full else (failure.strerror or str(failure)).lower()
         hint = (
             "free some space, or choose another disk with --data-dir"
             if is_disk_full
-            else "choose another one with --data-dir"
+            else "choose another directory with --data-dir"
         )
         raise error(Code.RESTORE_OCCUPIED, path=str(directory), detail=detail, hint=hint) from failure

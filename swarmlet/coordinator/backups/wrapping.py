@@ -36,4 +36,4 @@ def unwrapped(file: BinaryIO) -> BinaryIO:
         if not 0 <= member.size <= _MOST_BYTES:
             break
         file.read(member.size + -member.size % BLOCK)
-    raise UnusableError("it is cut short or damaged", "restore another copy")
+    raise UnusableError("the file is truncated or damaged", "restore another copy")

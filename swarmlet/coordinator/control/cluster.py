@@ -46,8 +46,8 @@ async def set_api(context: Context, request: ApiPortRequest) -> ApiPortView:
     """
     services, example = context.services, "stratoswarm cluster api on 0.0.0.0:7947"
     if services.switch_api is None or services.group is not None:
-        detail = "the API port cannot be changed: several coordinators need it, and a test restore has none"
-        raise invalid_request(detail, "stratoswarm users rm NAME  shuts one user out")
+        detail = "the API port cannot be changed in a cluster with several coordinators, or in a test restore"
+        raise invalid_request(detail, "to revoke one user's access, run  stratoswarm users rm NAME")
     try:
         address = parse_address(request.address, API_PORT) if request.on else None
     except ValueError:
@@ -73,7 +73,7 @@ async def rotate_key(context: Context) -> KeyView:
     try:
         await asyncio.to_thread(services.keys.turn, services.keep_keys)
     except OverflowError as overflow:
-        detail = f"{overflow}, which is the most that it can have"
+        detail = f"{overflow}, which is the maximum"
         raise invalid_request(detail, "stratoswarm cluster status") from None
     await context.writer.apply(
         RotateDataKey(

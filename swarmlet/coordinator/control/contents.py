@@ -57,7 +57,9 @@ async def add(context: Context, digest: str, offset: int, size: int | None, body
     """Add a part of a file of ``size`` bytes while it arrives, if it follows the stored one."""
     _check(digest)
     if size is None or body.length is None or offset + body.length > size:
-        raise invalid_request("size is missing, or less than what was sent", "size=1048576")
+        raise invalid_request(
+            "the parameter size is missing, or is less than the number of bytes sent", "size=1048576"
+        )
     content, is_unproven = context.services.content, bool(_unproven(context, {digest}))
     store = partial(content.add, digest)
     if is_unproven:
@@ -96,7 +98,10 @@ async def refuse_missing(context: Context, specs: Sequence[WorkloadSpec]) -> Non
     )
     if faults:
         more = f", and {len(faults) - _NAMED} more" if len(faults) > _NAMED else ""
-        hint = "bring files with  PUT /v1/content/DIGEST  first, as the command line does; push images again"
+        hint = (
+            "upload the files first with  PUT /v1/content/DIGEST  as the command line does, and push missing"
+            " images again"
+        )
         raise invalid_request("; ".join(faults[:_NAMED]) + more, hint)
     if services.group is not None:
         await services.group.files.spread(frozenset().union(*map(content_of, specs)))
@@ -119,12 +124,12 @@ def _content_faults(content: Content, spec: WorkloadSpec, unproven: set[str]) ->
         held, whole = (0, False) if file.digest in unproven else content.progress_of(file.digest)
         path = "its folder" if file.path == "." else file.path
         if not whole:
-            yield f"{spec.name}: nobody uploaded {path} (SHA-256 {file.digest[:12]})"
+            yield f"{spec.name}: {path} was not uploaded (SHA-256 {file.digest[:12]})"
         elif held != file.size:
             yield f"{spec.name}: {path} has {held} bytes, not {file.size}"
     for name, image in pushed_images(spec).items():
         if not content.progress_of(image.digest)[1]:
-            yield f"{spec.name}: the content of the image {name} is gone"
+            yield f"{spec.name}: the content of the image {name} is no longer stored"
 
 
 def _check(digest: str) -> None:

@@ -45,7 +45,7 @@ async def _allow_restart(context: Context, name: str, request: ProgramRequest, n
     """Record that a coordinator restarts for a version, unless that has to wait or it refuses."""
     services = context.services
     if name not in now.programs:
-        raise error(Code.OTHER_COORDINATOR_AWAY, name=name, detail="it does not tell its version")
+        raise error(Code.OTHER_COORDINATOR_AWAY, name=name, detail="it did not report its version")
     if now.programs[name].updates.on_trial:
         return  # it knows a repeated request, and refuses another one
     release, _ = chosen(request.releases, now.programs[name])

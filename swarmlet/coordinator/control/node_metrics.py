@@ -33,7 +33,7 @@ async def _text(context: Context, node: NodeRecord) -> AsyncGenerator[bytes, Non
         ):
             packed = await read_answer(node_stream)
     except TimeoutError:
-        raise error(Code.NODE_UNREACHABLE, node=node.name, detail="it does not answer") from None
+        raise error(Code.NODE_UNREACHABLE, node=node.name, detail="the node does not respond") from None
     yield _unpacked(packed, node.name)
 
 
@@ -49,7 +49,7 @@ def _unpacked(packed: bytes, name: str) -> bytes:
     except zlib.error:
         text = b""
     if not reader.eof or not text:
-        raise error(Code.NODE_UNREACHABLE, node=name, detail="its answer is damaged")
+        raise error(Code.NODE_UNREACHABLE, node=name, detail="the node sent an invalid response")
     return text
 
 

@@ -162,7 +162,7 @@ def _node_list(context: Context, next_page: Next) -> NodeList:
 async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool) -> NodeView:
     """Remove a node; with ``block``, its hardware may not come back until it is allowed."""
     row = await lookup.named_whole(context, ref)
-    hint = f"stratoswarm nodes drain {row.name}  moves the data away first"
+    hint = f"to move the data to other nodes first, run  stratoswarm nodes drain {row.name}"
     if row.state is not NodeState.READY:
         hint = (
             f"{row.name} is {row.state}: start it and drain it, or first restore its apps on other nodes:"
@@ -219,7 +219,7 @@ async def label(context: Context, ref: str, labels: dict[str, str | None]) -> No
     row = await lookup.member(context, ref)
     if LONG_LEASE in labels:
         hint = f"to switch low-data mode: stratoswarm nodes label {row.name} {LOW_DATA}=true  or  =false"
-        raise invalid_request(f"the coordinator sets the label {LONG_LEASE} by itself", hint)
+        raise invalid_request(f"the label {LONG_LEASE} is managed by the coordinator", hint)
     await context.writer.apply(
         LabelNode(
             at_ms=context.now_ms(), actor=context.actor, key=context.key, node_uid=row.node_uid, labels=labels
@@ -234,7 +234,7 @@ async def set_availability(
     """Let a node take work, take no new work, or give up its work."""
     row = await lookup.member(context, ref)
     if availability is Availability.DRAINING:
-        hint = f"stratoswarm nodes drain {row.name}  moves the data too"
+        hint = f"to move the data too, run  stratoswarm nodes drain {row.name}"
         await volumes.leave(context, row, hint, agreed=leave_volumes)
     await context.writer.apply(
         SetAvailability(

@@ -131,6 +131,6 @@ async def _logged(step: Awaitable[None]) -> None:
     try:
         await step
     except SwarmletError as failure:
-        logger.debug("notifications wait", extra={"why": failure.what})
+        logger.debug("notifications are delayed", extra={"why": failure.what})
     except Exception:
-        logger.exception("a step of the notifications failed")
+        logger.exception("failed to process notifications")

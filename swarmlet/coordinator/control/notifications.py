@@ -34,12 +34,12 @@ async def put(context: Context, name: str, request: ReceiverRequest) -> Receiver
         SwarmletError: ``SWL-608`` for a name or a URL that is none.
     """
     if not re.search(CALLED, name):
-        detail = f"a receiver cannot be called {name[:63]!r}: use lowercase letters, digits and inner . _ -"
+        detail = f"invalid receiver name {name[:63]!r}: use lowercase letters, digits and inner . _ -"
         raise invalid_request(detail, "stratoswarm notify add phone")
     url, services = request.url.strip(), context.services
     checked = await deliver(url, ())
     if checked.failure:
-        hint = "write it like ntfys://ntfy.sh/TOPIC; https://appriseit.com/services has all forms"
+        hint = "use a URL such as ntfys://ntfy.sh/TOPIC; https://appriseit.com/services lists all formats"
         raise invalid_request(checked.failure, hint)
     if services.group is not None:
         await services.group.prepare(receivers.FORM, ())
@@ -84,7 +84,9 @@ async def send(services: Services, receiver: Receiver, due: Sequence[Message]) -
     try:
         url = services.keys.unseal(receiver.value, _ABOUT, receiver.name).decode()
     except SealError:
-        return Outcome(failure="the cluster's keys do not open its URL; add it again")
+        return Outcome(
+            failure="the receiver's URL cannot be decrypted with the cluster's keys; add the receiver again"
+        )
     name = services.cluster.cluster.name
     return await deliver(url, [message._replace(title=f"{name}: {message.title}") for message in due])
 

@@ -88,7 +88,9 @@ def _scope(role: Granted, scope: str) -> str:
         SwarmletError: ``SWL-608``: the role is for the whole cluster.
     """
     if scope and role not in {Granted.VIEWER, Granted.OPERATOR}:
-        raise invalid_request(f"the role {role} is for the whole cluster, not for {scope} alone", "--on all")
+        raise invalid_request(
+            f"the role {role} applies to the whole cluster, and cannot be restricted to {scope}", "--on all"
+        )
     return scope
 
 

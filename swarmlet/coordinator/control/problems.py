@@ -48,7 +48,7 @@ async def dismiss(context: Context, problem_id: str, *, undo: bool) -> ProblemLi
     """
     found = next((one for one in await _current(context) if one.view.problem_id == problem_id), None)
     if found is None:
-        detail = f"there is no problem {problem_id[:40]!r}; it may be resolved"
+        detail = f"there is no problem with the id {problem_id[:40]!r}; it may already be resolved"
         raise invalid_request(detail, "stratoswarm problems --all")
     if context.services.group is not None:
         await context.services.group.prepare(dismissals.FORM, ())
@@ -74,7 +74,7 @@ async def run(services: Services) -> None:
         try:
             absent = await expire(context, absent)
         except SwarmletError as failure:
-            logger.debug("dismissals of problems that are over stay for now", extra={"why": failure.what})
+            logger.debug("failed to clear the dismissals of resolved problems", extra={"why": failure.what})
 
 
 async def expire(context: Context, absent_before: set[str]) -> set[str]:
@@ -133,7 +133,7 @@ def _with_data(context: Context, one: symptoms.Symptom) -> symptoms.Symptom:
         f"{app.application.name} ({node_data.backup_state(cluster, node, app, context.now_ms())})"
         for app in apps
     ]
-    who = "" if context.role is Role.ADMIN or context.actor == ACTOR else " an administrator runs"
+    who = "" if context.role is Role.ADMIN or context.actor == ACTOR else ", ask an administrator to run"
     step = f"{one.next_step}; if {node.name} will not come back{who}:  stratoswarm nodes recover {node.name}"
     return one._replace(
         detail=f"{node.name} has the data of {few(states, 10)}", next_step=step, has_data=True

@@ -40,11 +40,11 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
     now_ms = context.now_ms()
     host = name.removeprefix(REGISTRY)
     if not (re.search(CALLED, name) or (host != name and re.search(_HOST, host))):
-        detail = f"a secret cannot be called {name[:63]!r}: use lowercase letters, digits and inner . _ -"
+        detail = f"invalid secret name {name[:63]!r}: use lowercase letters, digits and inner . _ -"
         raise invalid_request(detail, "stratoswarm secret set mqtt-password")
     if host != name and not _is_login(request.value):
-        detail = f"the login of a registry is one line with  USER:PASSWORD, and the value for {host} is not"
-        raise invalid_request(detail, f"stratoswarm secret set {name}  asks for the value")
+        detail = f"the registry login for {host} must be a single line in the form  USER:PASSWORD"
+        raise invalid_request(detail, f"to enter the value at a prompt, run  stratoswarm secret set {name}")
     record = await context.reader.read(queries.secret, name)
     is_same = record is not None and _is_same(context, record, request.value)
     if record is None and request.dry_run:
@@ -101,7 +101,7 @@ async def remove(context: Context, name: str) -> SecretView:
     """Remove a secret that no workload needs."""
     view = await _read_view(context, name)
     if domains := domains_with(context, name):
-        detail = f"{name} has the certificate of {few(domains, 3)}"
+        detail = f"the secret {name} holds the certificate of {few(domains, 3)}"
         raise invalid_request(
             detail, "remove  certificate  from that domain and deploy it, or stop its workload"
         )

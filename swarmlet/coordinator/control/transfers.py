@@ -119,7 +119,7 @@ async def export(context: Context, ref: str, source: str) -> Upgrade:
     application = _application(context, ref)
     sender = backups.senders(_steps(context), application).get(source)
     if sender is None:
-        detail = f"{source} has no volume of {application.name} now"
+        detail = f"{source} no longer has a volume of {application.name}"
         raise invalid_request(detail, "run the same command again")
     await record(context, application.name, "volume backup", source)
     return Upgrade(sender())
@@ -196,8 +196,8 @@ def _requested_units(context: Context, request: MoveRequest, target: NodeRecord)
     if application and any(row.stopping for row in application.workloads):
         name = application.name
         hint = (
-            f"deploy it, and then move it;  or  stratoswarm volume backup {name} {name}.tar"
-            f" && stratoswarm volume restore {name}.tar --to {target.name} --replace"
+            f"deploy the app and then move it, or run  stratoswarm volume backup {name} {name}.tar &&"
+            f" stratoswarm volume restore {name}.tar --to {target.name} --replace"
         )
         raise invalid_request(f"{name} is stopped, and a move can be verified only while it runs", hint)
     row = next((row for row in application.workloads if row.spec.together), None) if application else None
@@ -214,7 +214,7 @@ def _requested_units(context: Context, request: MoveRequest, target: NodeRecord)
         earlier = " && ".join(filter(None, (move_plans.removal(unit, node) for node in others)))
         hint = f"nothing needs to move; to delete the old copy of its data:  {earlier}"
         raise invalid_request(
-            f"{unit.name} is on {target.name} already", hint if earlier else "nothing needs to move"
+            f"{unit.name} is already on {target.name}", hint if earlier else "nothing needs to move"
         )
     return [] if unit is None else [unit]
 
@@ -223,7 +223,7 @@ async def _drain(context: Context, node: NodeRecord) -> None:
     """Drain a node whose volumes have moved, unless it got new ones meanwhile."""
     cluster = context.services.cluster
     if new := move_plans.units_on(cluster, cluster.nodes[node.node_uid]):
-        detail = f"{new[0].name} has started on {node.name} meanwhile, with volumes"
+        detail = f"{new[0].name} started on {node.name} during the drain, and has volumes on that node"
         raise invalid_request(detail, f"stratoswarm nodes drain {node.name}")
     await context.writer.apply(
         SetAvailability(

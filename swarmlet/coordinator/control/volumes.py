@@ -118,9 +118,9 @@ def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) ->
             older, name = cluster.called(loss.older_uid), f"{volume.workload}/{volume.name}"
             replica = f" --replica {volume.replica}" if volume.replica else ""
             raise invalid_request(
-                f"{older} has an older copy of {name}, which the replica might start with",
-                f"stratoswarm volume rm {name} --node {older}{replica}  deletes that copy;  stratoswarm"
-                f" migrate {volume.workload} --to {older}{replica} --leave-volumes  continues with it",
+                f"{older} has an older copy of {name}, and the replica might start with that copy",
+                f"to delete that copy, run  stratoswarm volume rm {name} --node {older}{replica}  or, to use"
+                f" it, run  stratoswarm migrate {volume.workload} --to {older}{replica} --leave-volumes",
             )
 
 
@@ -133,7 +133,11 @@ async def _request(context: Context, node: NodeRecord, target: VolumesTarget) ->
         ):
             return msgspec.msgpack.decode(await read_answer(node_stream), type=NodeVolumes)
     except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
-        detail = "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
+        detail = (
+            "the node does not respond"
+            if isinstance(failure, TimeoutError)
+            else "the node sent an invalid response"
+        )
         raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail) from None
 
 

@@ -185,7 +185,7 @@ class Relay:
     @property
     def _ask(self) -> aiohttp.ClientSession:
         if self._asking is None:
-            raise error(Code.INTERNAL, detail="the dashboard is not served yet")
+            raise error(Code.INTERNAL, detail="the dashboard is not ready yet")
         return self._asking
 
 

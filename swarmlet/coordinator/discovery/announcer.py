@@ -143,8 +143,8 @@ class Announcing:
             Note(
                 f"part:{name}.local is not announced, because {address} has that name; choose another one for"
                 "  mdns",
-                f"{name}.local is not announced, because {address} has that name",
-                step="choose another one for  mdns:  or the domain",
+                f"{name}.local is not announced, because {address} already uses that name",
+                step="choose another name for  mdns:  or for the domain",
             )
             for name, address in taken.items()
         ]

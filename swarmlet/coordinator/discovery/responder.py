@@ -168,7 +168,10 @@ class Responder:
                 new_socket = datagrams.open_ipv4(_BROADCAST, port)
         except OSError as fault:
             self._failed = (fault.strerror or str(fault)).lower()
-            logger.debug("no discovery here", extra={"interface": number, "detail": self._failed})
+            logger.debug(
+                "discovery is not available on an interface",
+                extra={"interface": number, "detail": self._failed},
+            )
             return
         with contextlib.suppress(OSError):  # without the filter other datagrams are refused here
             datagrams.refuse_junk(

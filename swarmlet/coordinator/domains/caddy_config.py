@@ -87,11 +87,11 @@ def _closing_routes(sites: Sequence[Site]) -> list[Json]:
 
 
 def _not_found() -> Json:
-    return _answer("404", "no application has this address")
+    return _answer("404", "no app is served at this address")
 
 
 def _server(proxy: Proxy, port: int, routes: list[Json], protocols: list[str]) -> Json:
-    failure = _answer("{http.error.status_code}", "{http.request.host} does not answer now")
+    failure = _answer("{http.error.status_code}", "{http.request.host} is not responding")
     # A visitor can write the left end of X-Forwarded-For, so it is read from the right.
     trusted = {
         "trusted_proxies": {"source": "static", "ranges": [*proxy.behind]},
@@ -141,9 +141,9 @@ def _route(proxy: Proxy, site: Site, *first: Json) -> Json:
 def _steps(proxy: Proxy, site: Site) -> Iterator[Json]:
     if site.domain.visitors:
         strangers = {"not": [{"client_ip": {"ranges": [*site.domain.visitors]}}]}
-        yield {"match": [strangers], "handle": [_answer("403", "this address is not open to you")]}
+        yield {"match": [strangers], "handle": [_answer("403", "you are not allowed to access this address")]}
     if site.is_closed:
-        yield {"handle": [_answer("503", "nothing serves this address now")]}
+        yield {"handle": [_answer("503", "the app at this address is not running")]}
         return
     is_multiplexed = site.domain.upstream is Upstream.H2C  # which announces the end of a connection
     if not is_multiplexed:

@@ -51,19 +51,21 @@ def key_pair(name: str, pem: bytes) -> KeyPair:
         chain = x509.load_pem_x509_certificates(pem)
         names = _names_in(chain[0])
     except (ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
-        raise ValueError("has no certificate as PEM") from None
+        raise ValueError("contains no certificate in PEM format") from None
     try:
         key = serialization.load_pem_private_key(pem, None)
         fits = key.public_key() == chain[0].public_key()
     except (ValueError, TypeError, UnsupportedAlgorithm):
-        raise ValueError("has no key as PEM without a password") from None
+        raise ValueError("contains no unencrypted private key in PEM format") from None
     is_usual = isinstance(key, rsa.RSAPrivateKey | ed25519.Ed25519PrivateKey) or (
         isinstance(key, ec.EllipticCurvePrivateKey)
         and key.curve.name in {"secp256r1", "secp384r1", "secp521r1"}
     )
     if not (fits and is_usual):
         raise ValueError(
-            "has a key that browsers do not know" if fits else "has the key of another certificate"
+            "contains a type of key that browsers do not support"
+            if fits
+            else "contains a key that does not match the certificate"
         )
     if names.isdisjoint({name, f"*.{name.partition('.')[2]}"}):
         raise ValueError(f"has a certificate for {printable(', '.join(sorted(names)), 80) or 'no name'}")

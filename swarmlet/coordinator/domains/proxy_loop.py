@@ -114,7 +114,7 @@ class ProxyLoop:
             why = (
                 failure.fields.get("detail", failure.what) if isinstance(failure, SwarmletError) else failure
             )
-            logger.debug("the proxy does not answer", extra={"why": str(why)})
+            logger.debug("the proxy does not respond", extra={"why": str(why)})
         except Exception:  # no domain may end the coordinator
             logger.exception("the proxy could not be configured")
         return False
@@ -132,11 +132,11 @@ class ProxyLoop:
         while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought)):
             pair, why = refused_pair(refusal, brought)
             if pair is None:
-                status.trouble = f"Caddy refuses its configuration: {why}"
+                status.trouble = f"Caddy rejected its configuration: {why}"
                 return False
             for name in [name for name in brought if brought[name] == pair]:
                 del brought[name]
-                faults[name] = f"has a certificate that Caddy refuses: {why}"
+                faults[name] = f"contains a certificate that Caddy rejected: {why}"
         status.trouble, status.loaded = "", frozenset(site.domain for site in sites)
         status.unusable = {name: f"the secret {domains[name].certificate} {faults[name]}" for name in faults}
         kept = {domain.name for domain in status.loaded} - faults.keys()

@@ -98,6 +98,6 @@ def _is_whole(agent: ProgramFile) -> bool:
     try:
         check_content(agent)
     except SwarmletError as failure:
-        logger.warning("an agent is not handed out: %s", failure.what)
+        logger.warning("an agent binary is not offered for download: %s", failure.what)
         return False
     return True

@@ -34,7 +34,7 @@ from swarmlet.model.workload import Kind
 #: Most replicas on a node: as many as one snapshot holds, with room for recently ended ones.
 MOST_REPLICAS = MOST_ASSIGNMENTS - 32
 #: Why a node whose certificate has ended gets no new work.
-OVERDUE = "its certificate has expired, and it has not renewed it yet"
+OVERDUE = "the node's certificate has expired and has not been renewed yet"
 
 
 class NodeRefusal(NamedTuple):
@@ -65,7 +65,7 @@ _CPU = _Resource(
     "cpu",
     CPU_LIMIT,
     "--cpu",
-    "its number of CPU cores is unknown",
+    "the node's number of CPU cores is unknown",
     lambda cores: f"{cores:g} core{'' if cores == 1 else 's'}",
     "{:g} of {:g} free",
 )
@@ -73,7 +73,7 @@ _MEMORY = _Resource(
     "memory",
     MEMORY_LIMIT,
     "--memory",
-    "its memory size is unknown",
+    "the node's memory size is unknown",
     lambda megabytes: f"{megabytes:.10g} MB",
     "{:.0f} of {:.0f} MB free",
 )
@@ -85,22 +85,22 @@ _MEMORY = _Resource(
 def _state(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - every filter has one shape
     if facts.state is NodeState.READY:
         return None
-    return f"it is {facts.state.in_words}: {facts.state_reason}"
+    return f"the node is {facts.state.in_words}: {facts.state_reason}"
 
 
 def _availability(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
     if facts.availability is Availability.ACTIVE:
-        return "its cloud provider is reclaiming it" if facts.noticed else None
+        return "the cloud provider is reclaiming the node" if facts.noticed else None
     action = "drained" if facts.availability is Availability.DRAINING else facts.availability
-    return f"an administrator has {action} it"
+    return f"an administrator has {action} the node"
 
 
 def _interruption(demand: Demand, facts: NodeFacts) -> str | None:
     if not demand.lasting or facts.interruptible is False:
         return None
     if facts.interruptible is None:
-        return "its cloud provider has not yet reported whether it is a spot instance"
-    return "its cloud provider may reclaim it, and its volumes would be lost"
+        return "the cloud provider has not yet reported whether the node is a spot instance"
+    return "the cloud provider may reclaim the node, and the workload's volumes would be lost"
 
 
 def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
@@ -110,22 +110,28 @@ def _certificate(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG00
 def _health(demand: Demand, facts: NodeFacts) -> str | None:
     if facts.health is not Health.FAILING:
         return MEANINGS[Ailment.NOEXEC].words if facts.noexec and demand.own_program else None
-    return facts.ails or "its disk is full or cannot be written"
+    return facts.ails or "the node's disk is full or not writable"
 
 
 def _version(demand: Demand, facts: NodeFacts) -> str | None:
     is_forbidden = START_DETAILS in facts.features and PRIVILEGED not in facts.features
     if is_forbidden and any(feature.name == PRIVILEGED for feature in demand.needs):
-        return "its owner does not allow privileged containers; run  swarmlet privileged on  there"
+        return (
+            "the node's owner does not allow privileged containers; to allow them, run  swarmlet privileged"
+            " on  on that node"
+        )
     lacks = lacking(demand.needs, facts.features)
-    return None if lacks is None else f"its agent ({facts.version}) has no {lacks}"
+    return None if lacks is None else f"the node's agent ({facts.version}) does not support {lacks}"
 
 
 def _guard(demand: Demand, facts: NodeFacts) -> str | None:
     """Refuse a container that must never run twice if it would survive a killed agent."""
     if not demand.kind.needs_engine or not demand.singleton or UNGUARDED not in facts.features:
         return None
-    return "its agent runs in a container, and could not stop this workload in time if the agent were killed"
+    return (
+        "the node's agent runs in a container, and could not stop this workload in time if the agent were"
+        " killed"
+    )
 
 
 def _capability(demand: Demand, facts: NodeFacts) -> str | None:
@@ -134,14 +140,19 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
     if not facts.forgotten and (unused := unused_engine_of(facts)):
         return f"{unused.why}: {unused.fix.format(name='NODE')}"
     if not facts.engine:
-        too_old = f"its container engine is too old: API {api_text(OLDEST_API)} or newer is needed"
-        return too_old if facts.old_engine else "no container engine answers there"
+        too_old = f"the node's container engine is too old: API {api_text(OLDEST_API)} or newer is needed"
+        return (
+            too_old if facts.old_engine else "no container engine (Docker or Podman) is reachable on the node"
+        )
     if not facts.docker:
         return _not_allowed("docker", facts)
     if demand.root and not facts.root:
-        return "containers may not start as root there: stratoswarm nodes grant NODE --allow root"
+        return (
+            "containers may not start as root on the node; to allow that, run: stratoswarm nodes grant NODE"
+            " --allow root"
+        )
     missing = next((right for right in demand.rights if right not in facts.rights), None)
-    return None if missing is None else f"its owner does not allow {missing}"
+    return None if missing is None else f"the node's owner does not allow {missing}"
 
 
 def unused_engine_of(facts: NodeFacts) -> UnusedEngine | None:
@@ -152,10 +163,10 @@ def unused_engine_of(facts: NodeFacts) -> UnusedEngine | None:
 def _not_allowed(capability: str, facts: NodeFacts) -> str:
     if facts.forgotten:
         return (
-            f"its permissions were lost in a cluster restore: stratoswarm nodes grant {facts.forgotten}"
-            f" --allow {capability}"
+            "the node's permissions were lost in a cluster restore; to grant them again, run: stratoswarm"
+            f" nodes grant {facts.forgotten} --allow {capability}"
         )
-    return f"its token did not allow {capability}"
+    return f"the node's join token did not allow {capability}"
 
 
 def _device(demand: Demand, facts: NodeFacts) -> str | None:
@@ -165,11 +176,14 @@ def _device(demand: Demand, facts: NodeFacts) -> str | None:
     lent = [(source, find_lent(facts.lent, source)) for source in sources]
     for name, device in lent:
         if device is None:
-            return f"its owner does not share {name}: SWARM_DEVICES on the node lists what workloads may use"
+            return (
+                f"the node's owner does not share {name}: SWARM_DEVICES on the node lists the devices that"
+                " workloads may use"
+            )
     if not facts.device:
         return _not_allowed("device", facts)
     troubled = ((name, device.trouble) for name, device in lent if device and device.trouble)
-    return next((f"{name} cannot be used there: {trouble}" for name, trouble in troubled), None)
+    return next((f"{name} cannot be used on the node: {trouble}" for name, trouble in troubled), None)
 
 
 def _folder(demand: Demand, facts: NodeFacts) -> str | None:
@@ -178,28 +192,36 @@ def _folder(demand: Demand, facts: NodeFacts) -> str | None:
         name, folder = wanted.name, lent.get(wanted.name)
         if folder is None:
             command = share_command(f"{name}={wanted.host_path or '/PATH'}")
-            return f"it does not share the folder {name}; run  {command}  there"
+            return (
+                f"the node does not share the host folder {name}; to share it, run  {command}  on that node"
+            )
         if wanted.host_path and folder.path != wanted.host_path:
-            return f"its folder {name} is {folder.path}, and not {wanted.host_path}"
+            return f"the node's host folder {name} is {folder.path}, not {wanted.host_path}"
         if folder.trouble:
-            return f"the folder {name} cannot be used there: {folder.trouble}"
+            return f"the host folder {name} cannot be used on the node: {folder.trouble}"
         if folder.read_only and not wanted.read_only:
-            return f"it shares the folder {name} read-only"
+            return f"the node shares the host folder {name} read-only"
     return None
 
 
 def _gpu(facts: NodeFacts) -> NodeRefusal | None:
     """Return why a node has no graphics processors for workloads, whatever else runs there."""
     if not facts.capacity.gpus:
-        lacks = f"workloads cannot use its GPU: {facts.idle_gpus}" if facts.idle_gpus else "it has no GPU"
+        lacks = (
+            f"workloads cannot use the node's GPU: {facts.idle_gpus}"
+            if facts.idle_gpus
+            else "the node has no GPU"
+        )
         return NodeRefusal("gpu", lacks)
     if facts.gpu:
         return None
     forgotten = (
-        f"its permissions were lost in a cluster restore: stratoswarm nodes grant {facts.forgotten} --allow"
-        " gpu"
+        "the node's permissions were lost in a cluster restore; to grant them again, run: stratoswarm nodes"
+        f" grant {facts.forgotten} --allow gpu"
     )
-    return NodeRefusal("capability", forgotten if facts.forgotten else "its token did not allow gpu")
+    return NodeRefusal(
+        "capability", forgotten if facts.forgotten else "the node's join token did not allow gpu"
+    )
 
 
 def _image(demand: Demand, facts: NodeFacts) -> str | None:
@@ -218,7 +240,7 @@ def _image(demand: Demand, facts: NodeFacts) -> str | None:
 def _python(demand: Demand, facts: NodeFacts) -> str | None:
     if demand.kind is not Kind.PYTHON or not facts.python_closed:
         return None
-    return f"its {explained(facts.python_closed)}"
+    return f"the node's {explained(facts.python_closed)}"
 
 
 def _packages(demand: Demand, facts: NodeFacts) -> str | None:
@@ -227,8 +249,12 @@ def _packages(demand: Demand, facts: NodeFacts) -> str | None:
     if any(build_runs(build, facts.glibc) for build in demand.builds):
         return None
     if not demand.packages and not facts.glibc:
-        return "its agent sees no glibc, which the Python of this workload needs"
-    interpreter_text = "its Python is not known" if facts.python is None else f"it has {words(facts.python)}"
+        return "the node's agent found no glibc, which this workload's Python needs"
+    interpreter_text = (
+        "the node has an unknown Python version"
+        if facts.python is None
+        else f"the node has {words(facts.python)}"
+    )
     return f"{interpreter_text}, for which no packages were uploaded: deploy the workload again"
 
 
@@ -243,7 +269,7 @@ def _class(demand: Demand, facts: NodeFacts) -> str | None:
     wanted_class, node_class = demand.node_type, facts.node_class
     if wanted_class is None or wanted_class.lower() == node_class.lower():
         return None
-    return f"its class is {node_class}, but the workload needs {wanted_class}"
+    return f"the node's class is {node_class}, but the workload needs {wanted_class}"
 
 
 def _isolation(demand: Demand, facts: NodeFacts) -> str | None:
@@ -280,16 +306,16 @@ def _room(
 @functools.lru_cache(maxsize=4096)
 def _too_little(good: _Resource, request: _Request, free: float, lent: float) -> NodeRefusal:
     if request.amount is not None:
-        wanted = f"{good.amount(request.amount)} asked"
+        wanted = f"{good.amount(request.amount)} requested"
     else:
         share = "all" if request.share == 1 else good.amount(round(request.share * lent, 3))
-        wanted = f"{share} asked, as {good.option} is not given"
+        wanted = f"{share} requested (the default without {good.option})"
     return NodeRefusal(good.filter, f"{wanted}, {good.free.format(free, lent)}")
 
 
 def _too_few(requested: int, free: int, total: int) -> NodeRefusal:
     return NodeRefusal(
-        "gpu", f"{requested} GPU{'' if requested == 1 else 's'} asked, {max(free, 0)} of {total} free"
+        "gpu", f"{requested} GPU{'' if requested == 1 else 's'} requested, {max(free, 0)} of {total} free"
     )
 
 
@@ -320,7 +346,9 @@ def barred(demand: Demand, facts: NodeFacts) -> NodeRefusal | None:
             return NodeRefusal(name, reason)
     if demand.published and facts.here:
         port = min(demand.published)
-        reason = f"the cluster itself publishes port {port} there: make the program listen on another port"
+        reason = (
+            f"the cluster already publishes port {port} on the node: make the program listen on another port"
+        )
         return NodeRefusal("port", reason)
     # Not in the table, to save a call for most workloads, which need no graphics processor.
     return _gpu(facts) if demand.resources.gpus else None
@@ -345,10 +373,10 @@ def unmet(constraints: Iterable[Constraint], node: NodeRecord) -> NodeRefusal | 
 def crowded(demand: Demand, facts: NodeFacts, usage: Usage) -> NodeRefusal | None:
     """Return why nodes with these facts and this usage have no room for a replica of ``demand``."""
     if usage.replicas >= MOST_REPLICAS:
-        reason = f"it has {usage.replicas} replicas, and a node may have {MOST_REPLICAS}"
+        reason = f"the node already has {usage.replicas} replicas, and the limit is {MOST_REPLICAS}"
         return NodeRefusal("replicas", reason)
     if taken := demand.ports & usage.ports:
-        return NodeRefusal("port", f"a replica there listens on port {min(taken)} already")
+        return NodeRefusal("port", f"another replica on the node already listens on port {min(taken)}")
     requested, lent, refusal = demand.resources, facts.capacity, None
     if requested.gpus and requested.gpus > (free := lent.gpus - usage.gpus):
         return _too_few(requested.gpus, free, lent.gpus)

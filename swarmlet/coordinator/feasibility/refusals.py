@@ -96,7 +96,7 @@ class Refusals:
         for reason, (count, first, filter_name) in own_reasons.items():
             merged[reason] = merged.get(reason, _Refusing()).plus(count, first, filter_name)
         if not merged:
-            return "the cluster has no node"
+            return "the cluster has no nodes"
         parts = [_part(merged[reason], reason) for reason in _commonest(merged, _REASONS)]
         more = len(inherited) + sum(reason not in inherited for reason in own_reasons) - _REASONS
         return "; ".join(filter(None, (self._cause, *parts))) + (f"; and {more} more" if more > 0 else "")

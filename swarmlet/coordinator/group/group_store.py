@@ -106,7 +106,7 @@ def _open(directory: Path, clock: Clock, keys: DataKeys, listener: Listener) -> 
 
 def _quorum(log: Path, applied: AppliedEntry | None) -> Quorum:
     if applied is None:
-        detail = "it does not say which entry of the coordinators' log it is at"
+        detail = "the database does not record its position in the coordinators' replicated log"
         raise error(Code.STORE_DAMAGED, path=str(log.with_name(coordinator_paths.DATABASE)), detail=detail)
     try:
         return Quorum(str(log), applied.log_index, applied.term, list(applied.voters), list(applied.standbys))

@@ -24,7 +24,7 @@ PATIENCE_S: Final = 8.0
 #: Seconds of the first rest; after as many seconds of good service the rests begin with that length again.
 REST_S: Final = 30.0
 
-ENDING: Final = "it was told to end"
+ENDING: Final = "it is shutting down"
 DISK_FULL: Final = "its disk is full"
 
 
@@ -97,15 +97,19 @@ def handover(now: Situation) -> Handover | None:
     if why := _standstill(now):
         return Handover(why, heir)
     if heir is not None and now.heard_nodes is not None and now.heirs[heir].callers > now.heard_nodes:
-        return Handover(f"it hears {now.heard_nodes} of the nodes, and others call another coordinator", heir)
+        return Handover(
+            f"it reaches only {now.heard_nodes} of the nodes, and other nodes are contacting another"
+            " coordinator",
+            heir,
+        )
     return None
 
 
 def _standstill(now: Situation) -> str:
     reasons = (
-        (now.busy_s, "it answers nobody"),
-        (now.stalled_s, "it records nothing"),
-        (now.starting_s, f"it was elected and {now.step}"),
+        (now.busy_s, "it has not responded to requests"),
+        (now.stalled_s, "it has not recorded any change"),
+        (now.starting_s, f"it was elected, but {now.step}"),
     )
     return next((f"{what} for {PATIENCE_S:g} s" for seconds, what in reasons if seconds >= PATIENCE_S), "")
 

@@ -68,7 +68,7 @@ def go_back(directory: Path, version: str) -> str:
     with _alone(directory), refused(directory):
         if copy.exists() and _format_of(copy) != _format_of(database):
             if _would_lose(directory, copy):
-                return "it has changed the database's format and recorded changes since"
+                return "the new version has changed the database format and recorded changes since then"
             copy.rename(chosen)
             sync(directory)
         if chosen.exists():

@@ -50,7 +50,9 @@ def applied_in(copy: Path) -> AppliedEntry:
         entry = last_applied(db)
     if entry is None:
         raise error(
-            Code.STORE_DAMAGED, path=str(copy), detail="it is not of a cluster with several coordinators"
+            Code.STORE_DAMAGED,
+            path=str(copy),
+            detail="the database is not from a cluster with several coordinators",
         )
     return entry
 

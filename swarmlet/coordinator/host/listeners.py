@@ -95,9 +95,12 @@ class Listening:
         """Return why other machines cannot reach the cluster, if they cannot."""
         if self._chosen or not _is_local_only(self.endpoints):
             return []
-        why = "it has no other address (set STRATOSWARM_ADVERTISE)"
+        why = "the machine has no other network address (set STRATOSWARM_ADVERTISE)"
         if self.bound and parse_address(self.bound[0]).host == ANY_IPV4 and usual_bind() == ANY:
-            why = "it listens on IPv4, and the machine has IPv6 only (start it again with  --bind :: )"
+            why = (
+                "the coordinator listens on IPv4, but the machine has only IPv6 (restart the coordinator"
+                " with  --bind :: )"
+            )
         return [
             Note(
                 "part:only this machine can reach the cluster", "only this machine can reach the cluster", why
@@ -177,12 +180,12 @@ def _with_notes(
         notes.append(Note(key, f"the cluster listens on port {port}, as last time, not on {options.port}"))
     elif options.port not in (0, port):
         summary = (
-            f"port {options.port} is taken{holder_of(options.port)}; the cluster listens on {port} instead"
+            f"port {options.port} is in use{holder_of(options.port)}; the cluster listens on {port} instead"
         )
         notes.append(Note("start:port-taken", summary))  # the next start has the note above
     if remembered not in (None, port):
-        summary = f"nodes know port {remembered}, which is taken{holder_of(remembered)}"
-        notes.append(Note("start:known-port-taken", summary, "free it and start again"))
+        summary = f"nodes expect the cluster on port {remembered}, which is in use{holder_of(remembered)}"
+        notes.append(Note("start:known-port-taken", summary, "free that port and restart the coordinator"))
     return listener, address, notes
 
 

@@ -24,7 +24,7 @@ async def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> None:
             task.cancel()
         _, late = await asyncio.wait(pending, timeout=_AGAIN_S)
         if late:
-            logger.info("tasks are slow to end", extra={"tasks": waits_of(late)})
+            logger.info("background tasks are slow to stop", extra={"tasks": waits_of(late)})
     for task in known:
         if task.done() and not task.cancelled():
             task.exception()  # or the event loop would log it
@@ -81,5 +81,5 @@ class EndingTaskGroup(asyncio.TaskGroup):
         if self._running:
             _, late = await asyncio.wait(self._running, timeout=grace_s)
             if late:
-                logger.info("tasks are cancelled", extra={"tasks": waits_of(late)})
+                logger.info("cancelling background tasks", extra={"tasks": waits_of(late)})
         await cancel_all(self._running)

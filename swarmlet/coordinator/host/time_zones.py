@@ -49,8 +49,11 @@ def unknown(name: str, field: str = "timezone (--timezone)") -> tuple[str, str] 
 
     problem, zones = f"{field} is {name[:40]!r}", zoneinfo.available_timezones()
     if not zones:
-        missing = "this coordinator's machine has no list of time zones"
-        return f"{problem}, and {missing}", "install its package tzdata, or leave the timezone out for UTC"
+        missing = "the coordinator's machine has no time zone database"
+        return (
+            f"{problem}, and {missing}",
+            "install the tzdata package on that machine, or omit the time zone to use UTC",
+        )
     return f"{problem}, which is not a time zone", f"--timezone {_closest_zone(name, zones)}"
 
 

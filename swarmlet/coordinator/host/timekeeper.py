@@ -186,6 +186,7 @@ class Timekeeper:
         )
         behind = spoken_offset(recorded_ms - wall_ms)
         return (
-            f"this machine's clock says {clock_time}, {behind} earlier than the last record of this cluster;"
-            f" {fallback}; {remedy} stop the coordinator and run  stratoswarm cluster start --accept-clock"
+            f"this machine's clock shows {clock_time}, which is {behind} earlier than the cluster's last"
+            f" record; {fallback}; {remedy} stop the coordinator and run  stratoswarm cluster start"
+            " --accept-clock"
         )

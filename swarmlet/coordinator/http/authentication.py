@@ -149,10 +149,11 @@ class Authenticator:
         is_script = request.method == "GET" and re.fullmatch(r"(/vendor)?/\w+\.js", request.path)
         if _is_from_another_site(request) and not is_script:
             detail = (
-                f"a page of {request.headers['Origin'][:100]} sent it, and only the cluster's own page may"
+                f"the request came from a web page at {request.headers['Origin'][:100]}, and only the"
+                " cluster's own dashboard may send it"
             )
-            hint = "a proxy has to take HTTPS from browsers, and pass on their header Host"
-            raise invalid_request(detail, f"open the dashboard by https:// ({hint})")
+            hint = "a reverse proxy must accept HTTPS from browsers, and forward their Host header"
+            raise invalid_request(detail, f"open the dashboard with https:// ({hint})")
         try:
             response: web.StreamResponse = await handler(request)
         except SwarmletError as failure:
@@ -175,7 +176,7 @@ class Authenticator:
         seen = visitor.seen if isinstance(visitor, Visitor) else ""
         source, now = source_of(seen), self._clock.boot()
         wait_s = self._limiter.wait_s(source, now)
-        logger.warning("a wrong token was refused", extra={"seen": seen})
+        logger.warning("rejected an invalid token", extra={"seen": seen})
         if wait_s > 0:
             raise error(Code.TOO_MANY_TOKENS, seen=seen, seconds=f"{max(1, round(wait_s))}")
         self._limiter.failed(source, now)

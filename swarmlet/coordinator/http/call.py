@@ -40,7 +40,7 @@ class Query(dict[str, str]):
             return default
         if text.lower() in _YES | _NO:
             return text.lower() in _YES
-        raise invalid_request(f"{name} is {text[:40]!r}: it may be true or false", f"{name}=true")
+        raise invalid_request(f"{name} is {text[:40]!r}: it must be true or false", f"{name}=true")
 
     def number(self, name: str, low: int, high: int) -> int | None:
         """Return a numeric query parameter, ``None`` when it is not there.
@@ -53,7 +53,7 @@ class Query(dict[str, str]):
             return None
         if text.isascii() and text.isdigit() and len(text) <= 18 and low <= int(text) <= high:
             return int(text)
-        detail = f"{name} (--{name}) is {text[:40]!r}: it may be a whole number from {low} to {high}"
+        detail = f"{name} (--{name}) is {text[:40]!r}: it must be a whole number from {low} to {high}"
         raise invalid_request(detail, f"--{name} {low}")
 
     def page(self, order: Order[Any], most: int = MOST) -> RequestedPage:
@@ -66,8 +66,8 @@ class Query(dict[str, str]):
         try:
             after = None if cursor is None else order.read(cursor)
         except ValueError:
-            detail = f"after is {str(cursor)[:40]!r}: it has to be the  next  value of the previous page"
-            raise invalid_request(detail, "leave it out to begin with the first page") from None
+            detail = f"after is {str(cursor)[:40]!r}: it must be the  next  value of the previous page"
+            raise invalid_request(detail, "omit the parameter to start at the first page") from None
         return RequestedPage(self.number("limit", 1, most), after)
 
     def is_brief(self) -> bool:
@@ -78,7 +78,7 @@ class Query(dict[str, str]):
         """
         view = self.get("view", "full")
         if view not in {"brief", "full"}:
-            raise invalid_request(f"view is {view[:40]!r}: it may be brief or full", "view=brief")
+            raise invalid_request(f"view is {view[:40]!r}: it must be brief or full", "view=brief")
         return view == "brief"
 
     def goal(self) -> Goal | None:
@@ -89,7 +89,7 @@ class Query(dict[str, str]):
         """
         text = self.get("wait")
         if text is not None and text not in set(Goal):
-            raise invalid_request(f"wait is {text[:40]!r}: it may be started or ended", "wait=started")
+            raise invalid_request(f"wait is {text[:40]!r}: it must be started or ended", "wait=started")
         return None if text is None else Goal(text)
 
     def output_range(self) -> Range:

@@ -97,9 +97,9 @@ class ServerCertificate:
             if state != self._state:
                 try:
                     self._context, self._state = self._new_context(), state
-                    logger.info("the certificate for other machines was renewed")
+                    logger.info("renewed the API certificate")
                 except (OSError, ValueError) as failure:
-                    logger.warning("the certificate for other machines stays as it was: %s", failure)
+                    logger.warning("failed to renew the API certificate: %s", failure)
         return self._context
 
     def _inputs(self) -> object:

@@ -74,7 +74,7 @@ def local_user(request: web.Request) -> Access:
     """Return the access of the local user who opened the connection of a request."""
     caller = opener(request)
     if not isinstance(caller, Caller):
-        raise error(Code.FORBIDDEN, user="who is gone", role="admin")
+        raise error(Code.FORBIDDEN, user="(unknown, because the client has exited)", role="admin")
     role = Role.NONE if caller.confined else role_of(caller.uid, os.geteuid())
     name = _name(caller.uid, int(boot() // _NAMED_S))
     shown = f"{name} in a sandbox" if caller.confined else name

@@ -61,4 +61,4 @@ async def parts_from(node: Connection, name: str) -> AsyncGenerator[tuple[Part, 
                 if part is Part.FAILED:
                     raise exec_frames.read_failure(payload)
                 yield part, payload
-    raise error(Code.EXEC_CUT_OFF, workload=name, detail="the connection to its node ended")
+    raise error(Code.EXEC_CUT_OFF, workload=name, detail="the connection to its node was closed")

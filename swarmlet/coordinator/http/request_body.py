@@ -31,7 +31,7 @@ async def read_body(request: web.Request) -> bytes:
         unpacked = unpacker.decompress(body, most + 1)
     except zlib.error as failure:
         raise invalid_request(
-            f"the body is not valid {encoding} ({failure})", "send it uncompressed"
+            f"the body is not valid {encoding} ({failure})", "send the body uncompressed"
         ) from None
     if len(unpacked) > most:
         raise web.HTTPRequestEntityTooLarge(most, len(unpacked))

@@ -56,10 +56,10 @@ def prepare(directory: Path) -> tuple[str, list[Note]]:
         raise error(
             Code.DATA_DIR_UNWRITABLE,
             path=str(parent),
-            detail="it belongs to another user or is open to others",
+            detail="the directory belongs to another user, or other users can access it",
         )
     key = f"start:the path of the directory is too long for a socket; the admin socket is {path}"
-    summary = f"the path of the directory is too long for a socket; the admin socket is {path}"
+    summary = f"the data directory's path is too long for a Unix socket; the admin socket is {path}"
     return path, [*notes, Note(key, summary)]
 
 
@@ -73,10 +73,10 @@ def _restrict_access(directory: Path) -> list[Note]:
     try:
         directory.chmod(mode & ~forbidden)
     except OSError as failure:
-        summary = f"other users may enter {directory}, which holds the cluster's keys; {failure.strerror}"
+        summary = f"other users can access {directory}, which holds the cluster's keys; {failure.strerror}"
         key = f"start:other users may enter {directory}, which holds the cluster's keys; {failure.strerror}"
         return [Note(key, summary, f"chmod 700 {directory}")]
-    summary = f"other users could enter {directory} (mode {mode:04o}); now only its owner can"
+    summary = f"other users could access {directory} (mode {mode:04o}); now only its owner can"
     return [Note("start:directory-closed", summary)]
 
 

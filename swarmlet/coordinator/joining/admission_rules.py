@@ -127,7 +127,7 @@ def judge(applicant: Applicant) -> Admit | Repeat | JoinRefusal:
     requested = frozenset(applicant.request.capabilities) & frozenset(CAPABILITIES)
     granted = (requested | _OF_THE_OWNER) & frozenset(applicant.claims.allow)
     clamped_words += tuple(
-        f"its token does not allow {capability}" for capability in sorted(requested - granted)
+        f"the join token does not allow {capability}" for capability in sorted(requested - granted)
     )
     profile = msgspec.structs.replace(profile, node_id=name)
     # The machines of a group may all look like the one whose image they run.
@@ -162,10 +162,12 @@ def _shape_refusal(request: JoinRequest) -> JoinRefusal | None:
 def shape_refusal(profile: Profile, version: str) -> JoinRefusal | None:
     """Refuse an impossible profile or version text, because both are stored, shown and computed with."""
     if len(version) > MAX_VERSION or len(msgspec.json.encode(profile)) > MAX_PROFILE:
-        return _invalid("the profile is too long", "update swarmlet on the device")
+        return _invalid("the node's hardware profile is too large", "update swarmlet on the device")
     impossible = _impossible_number(profile)
     if impossible is not None:
-        return _invalid(f"the {impossible} in the profile is not possible", "update swarmlet on the device")
+        return _invalid(
+            f"the hardware profile has an invalid value for {impossible}", "update swarmlet on the device"
+        )
     return None
 
 
@@ -272,7 +274,10 @@ def clamp(profile: Profile, ceiling: Ceiling) -> tuple[Profile, tuple[str, ...]]
 
 def _with_lower_class(classification: Classification, node_class: str) -> Classification:
     suitability = next(rule.suitability for rule in RULES if rule.node_class == node_class)
-    reason = f"its token allows no more; by itself it is {classification.node_class}: {classification.reason}"
+    reason = (
+        f"the join token allows no higher class; by its hardware the node is {classification.node_class}:"
+        f" {classification.reason}"
+    )
     return Classification(node_class, suitability, reason)
 
 
@@ -284,16 +289,18 @@ def judge_update(node: NodeRecord, hello: Hello, ceiling: Ceiling) -> tuple[Prof
     """
     clamped = clamp(hello.profile, ceiling)
     if clamped is None:
-        return node.profile, (f"class {hello.profile.classification.node_class[:32]} was not taken",)
+        return node.profile, (
+            f"the reported class {hello.profile.classification.node_class[:32]} was ignored",
+        )
     refusal = shape_refusal(hello.profile, hello.version)
     if refusal is not None:
-        return node.profile, (f"{refusal.fields['detail']}: it was not taken",)
+        return node.profile, (f"{refusal.fields['detail']}: the profile was ignored",)
     profile, clamped_words = clamped
     # A node whose admission is missing after a restore reports its fingerprint in its first hello.
     is_forgotten = node.jti == RETURNED and node.state is NodeState.JOINED
     fingerprint = profile.fingerprint if is_forgotten else node.profile.fingerprint
     if profile.fingerprint != fingerprint:
-        clamped_words += ("another hardware fingerprint was not taken",)
+        clamped_words += ("the changed hardware fingerprint was ignored",)
     return msgspec.structs.replace(profile, node_id=node.name, fingerprint=fingerprint), clamped_words
 
 
@@ -316,7 +323,8 @@ def judge_renewal(node: NodeRecord, now_ms: int, grace_ms: int = GRACE_MS) -> Jo
     expired_ms = now_ms - counts_from_ms(node)
     if expired_ms > grace_ms:
         detail = (
-            f"it expired {spoken(expired_ms / 1000)} ago, longer than the {spoken(grace_ms / 1000)} of grace"
+            f"its certificate expired {spoken(expired_ms / 1000)} ago, and the grace period is"
+            f" {spoken(grace_ms / 1000)}"
         )
         # Released agents support SWL-203; ``means`` is for newer ones with a better text.
         return JoinRefusal(

@@ -336,7 +336,7 @@ class Enrollment:
         now_s = self._clock.boot()
         wait_s = max(limit.wait_s(node.node_uid, now_s) for limit in (self._renewals, self._certificates))
         if wait_s > 0:
-            detail = {"detail": f"it asks too often; again in {int(wait_s) + 1} s"}
+            detail = {"detail": f"the node sends renewal requests too often; retry in {int(wait_s) + 1} s"}
             return Refused(Code.CERTIFICATE_REFUSED, detail, now_ms, retry_after_ms=int(wait_s * 1000) + 1)
         self._renewals.failed(node.node_uid, now_s)
         try:

@@ -113,8 +113,8 @@ class Minter:
         except _native.NativeError as failure:
             kind, detail = failure.args
             if kind == "token-claims":
-                hint = "ask for fewer or shorter endpoints, networks and names"
-                raise invalid_request(f"the token cannot hold these options: {detail}", hint) from failure
+                hint = "specify fewer or shorter endpoints, networks and names"
+                raise invalid_request(f"these options do not fit into a token: {detail}", hint) from failure
             raise from_native(kind, detail) from failure
 
     async def _recorded_claims(self, jti: str) -> bytes:

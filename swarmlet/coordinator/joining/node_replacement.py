@@ -36,7 +36,9 @@ def inheriting(request: MintRequest, node: NodeRecord, ceiling: Ceiling) -> Mint
     if request.max_uses != 1:
         raise invalid_request(f"only one device can replace {node.name}, not {request.max_uses}", hint)
     if request.name_pattern:
-        raise invalid_request(f"the device gets the name {node.name}, so --name has no use", hint)
+        raise invalid_request(
+            f"the new device takes over the name {node.name}, so --name cannot be used", hint
+        )
     asked = {word.strip().lower() for word in request.allow}
     allow = {*ceiling.allow, *node.capabilities, *asked}
     if NO_ROOT in asked or not ("docker" in asked or "root" in allow):
@@ -48,21 +50,30 @@ def inheriting(request: MintRequest, node: NodeRecord, ceiling: Ceiling) -> Mint
 def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
     """Yield what the replacement of a node will do that its owner may not expect."""
     if node.state in {NodeState.READY, NodeState.SUSPECT}:
-        yield f"{node.name} is still connected: it is removed and ends its work when the new device joins"
+        yield (
+            f"{node.name} is still connected: when the new device joins, the old node is removed and stops"
+            " its workloads"
+        )
     if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in known_on(node)}):
-        way = "afterwards  stratoswarm volume restore FILE  brings a backup"
+        way = "to restore a backup afterwards, run  stratoswarm volume restore FILE"
         if node.state is NodeState.READY:
             way = (
                 f"to save them first:  stratoswarm volume backup APP  or  stratoswarm nodes drain {node.name}"
             )
-        yield f"its volumes ({few(volumes, _SHOWN)}) stay on the old device, and their work will wait; {way}"
+        yield (
+            f"the node's volumes ({few(volumes, _SHOWN)}) stay on the old device, and the workloads that use"
+            f" them will not start; {way}"
+        )
     if node.availability is not Availability.ACTIVE:
         yield (
-            f"{node.name} is {node.availability}, and the new device will be too;"
-            f" for work:  stratoswarm nodes uncordon {node.name}"
+            f"{node.name} is {node.availability}, and the new device will be too; to allow workloads on it,"
+            f" run  stratoswarm nodes uncordon {node.name}"
         )
     if node.state not in PAST and (names := naming(cluster, node, replace(node, node_uid=""))):
-        yield f"these name its id, and the new device gets another one: {few(names, _SHOWN)}; use name=="
+        yield (
+            f"these workloads are pinned to the node's id, which will change: {few(names, _SHOWN)}; pin them"
+            " with name== instead"
+        )
 
 
 def naming(cluster: ClusterState, before: NodeRecord, after: NodeRecord) -> list[str]:

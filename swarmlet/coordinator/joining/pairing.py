@@ -92,7 +92,7 @@ class PairingService:
         pairing = self._table.reveal(message.pairing, message.random, peer.exporter, self._key(), now)
         if isinstance(pairing, Pairing):
             logger.info(
-                "a device asks to be approved", extra={"device": pairing.asking.name, "peer": peer.seen}
+                "a device is waiting for approval", extra={"device": pairing.asking.name, "peer": peer.seen}
             )
         self._send_state(peer, pairing, now)
 

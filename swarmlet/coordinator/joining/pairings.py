@@ -238,16 +238,18 @@ class Pairings:
             options = f"--allow {','.join(sorted(pairing.allow))}" if pairing.allow else "no --allow"
             return JoinRefusal(
                 Code.REQUEST_REFUSED,
-                {"detail": f"{pairing.code} was approved already, with {options}"} | _revoke_hint(pairing),
+                {"detail": f"{pairing.code} was already approved, with {options}"} | _revoke_hint(pairing),
             )
         if pairing.state is State.DENIED:
-            hint = "let the device ask again"
+            hint = "let the device request to join again"
             return JoinRefusal(
-                Code.REQUEST_REFUSED, {"detail": f"{pairing.code} was denied already", "hint": hint}
+                Code.REQUEST_REFUSED, {"detail": f"{pairing.code} was already denied", "hint": hint}
             )
         if pairing.state is State.SPENT:
-            hint = "stratoswarm cluster discovery on  and let the device ask again"
-            return JoinRefusal(Code.REQUEST_REFUSED, {"detail": "devices may not ask any more", "hint": hint})
+            hint = "run  stratoswarm cluster discovery on  and let the device request to join again"
+            return JoinRefusal(
+                Code.REQUEST_REFUSED, {"detail": "join requests without a token are turned off", "hint": hint}
+            )
         return None
 
     def approve(self, pairing: Pairing, approval: Approval, now: float) -> bool:
@@ -269,7 +271,7 @@ class Pairings:
         if pairing.state is State.APPROVED:
             return JoinRefusal(
                 Code.REQUEST_REFUSED,
-                {"detail": f"{pairing.code} was approved already"} | _revoke_hint(pairing),
+                {"detail": f"{pairing.code} was already approved"} | _revoke_hint(pairing),
             )
         pairing.state, pairing.refused = State.DENIED, JoinRefusal(Code.PAIRING_DENIED)
         return None
@@ -309,19 +311,20 @@ def _shape_refusal(asking: PairRequest) -> JoinRefusal | None:
     """Refuse a request that no swarmlet device sends."""
     if len(asking.public_key) != 32 or len(asking.commitment) != RANDOM:
         return JoinRefusal(
-            Code.REQUEST_REFUSED, {"detail": "a key in this request is not a key", "hint": "update swarmlet"}
+            Code.REQUEST_REFUSED, {"detail": "the request contains an invalid key", "hint": "update swarmlet"}
         )
     if not is_node_name(asking.name) or parse_class(asking.node_class) is None:
-        detail = "the device has a wrong name or class"
+        detail = "the device has an invalid name or class"
         return JoinRefusal(Code.REQUEST_REFUSED, {"detail": detail, "hint": "set SWARM_NODE_NAME"})
     described = asking.hardware, asking.version
     if len(asking.hardware) > MOST_HARDWARE or len(asking.version) > 64:
         return JoinRefusal(
-            Code.REQUEST_REFUSED, {"detail": "its description is too long", "hint": "update swarmlet"}
+            Code.REQUEST_REFUSED,
+            {"detail": "the device's description is too long", "hint": "update swarmlet"},
         )
     if any(text != printable(text) for text in described):
         return JoinRefusal(
             Code.REQUEST_REFUSED,
-            {"detail": "its description holds control characters", "hint": "update swarmlet"},
+            {"detail": "the device's description contains control characters", "hint": "update swarmlet"},
         )
     return None

@@ -121,29 +121,30 @@ def _ephemeral_problems(request: MintRequest) -> list[str]:
         return ["remove_after_s (--remove-after) needs --ephemeral"] if request.remove_after_s else []
     problems = []
     if request.replace:
-        problems.append("an ephemeral node has a name of its own, so it cannot take that of --replace")
+        problems.append("an ephemeral node gets a generated name, so it cannot be used with --replace")
     if request.name_pattern and not request.name_pattern.endswith("*"):
-        problems.append("the name of an ephemeral node gets an ending, so --name has to end with *")
+        problems.append("the name of an ephemeral node gets a generated suffix, so --name must end with *")
     return problems
 
 
 def _value_problems(request: MintRequest, now_s: int) -> list[str]:
     problems = []
     if len(request.public_key) != 32:
-        problems.append(f"public_key has {len(request.public_key)} bytes: it may have 32")
+        problems.append(f"public_key has {len(request.public_key)} bytes: it must have 32")
     if not 1 <= request.max_uses <= MOST_USES:
         problems.append(
-            f"max_uses (--uses) is {request.max_uses}: it may be a whole number from 1 to {MOST_USES}"
+            f"max_uses (--uses) is {request.max_uses}: it must be a whole number from 1 to {MOST_USES}"
         )
     if request.expires_s < 1 or now_s + request.expires_s > LAST_S:
         problems.append(
-            f"expires_s (--expires) is {request.expires_s}: it may be one second to the year 9999"
+            f"expires_s (--expires) is {request.expires_s}: it must be at least one second, and end by the"
+            " year 9999"
         )
     pattern = request.name_pattern.lower()
     if len(pattern) > MOST_PATTERN or not _PATTERN.match(pattern):
         problems.append(
-            f"name_pattern (--name) is {request.name_pattern[:40]!r}: it may be letters, digits, hyphens,"
-            f" * and ?, at most {MOST_PATTERN} characters"
+            f"name_pattern (--name) is {request.name_pattern[:40]!r}: it must consist of letters, digits,"
+            f" hyphens, * and ?, at most {MOST_PATTERN} characters"
         )
     return problems
 
@@ -163,7 +164,8 @@ def _node_class(text: str) -> str:
     node_class = parse_class(text)
     if node_class is None:
         raise ValueError(
-            f"node_classes (--node-type) has {text[:40]!r}: it may have {', '.join(NODE_CLASSES).lower()}"
+            f"node_classes (--node-type) contains {text[:40]!r}: valid values are"
+            f" {', '.join(NODE_CLASSES).lower()}"
         )
     return node_class.lower()
 
@@ -176,7 +178,9 @@ def capability(text: str) -> str:
     """
     word = text.strip().lower()
     if word not in CAPABILITIES:
-        raise ValueError(f"allow (--allow) has {text[:40]!r}: it may have {', '.join(CAPABILITIES)}")
+        raise ValueError(
+            f"allow (--allow) contains {text[:40]!r}: valid values are {', '.join(CAPABILITIES)}"
+        )
     return word
 
 
@@ -198,7 +202,7 @@ def _cidr(text: str) -> str:
         return str(network(text.strip()))
     except ValueError as failure:
         raise ValueError(
-            f"cidrs (--cidr) has {text[:40]!r}: it may have a network such as 10.1.0.0/16 ({failure})"
+            f"cidrs (--cidr) contains {text[:40]!r}: expected a network such as 10.1.0.0/16 ({failure})"
         ) from failure
 
 
@@ -216,7 +220,7 @@ def _endpoint(text: str) -> str:
         return str(parse_address(text))
     except ValueError as failure:
         raise ValueError(
-            f"endpoints (--endpoint) has {text[:40]!r}: it may have HOST:PORT ({failure})"
+            f"endpoints (--endpoint) contains {text[:40]!r}: expected HOST:PORT ({failure})"
         ) from failure
 
 

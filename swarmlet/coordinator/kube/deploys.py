@@ -104,7 +104,7 @@ def _manifests(namespace: str, request: ObjectsRequest) -> Iterator[tuple[Key, O
         try:
             yield key, bodies.applied_manifest(key, body)
         except StatusError as refusal:
-            raise invalid_request(refusal.message, "change that and deploy again") from None
+            raise invalid_request(refusal.message, "fix that and deploy again") from None
 
 
 def _as_deployed(cluster: ClusterState, item: ChangeView) -> ChangeView:
@@ -186,15 +186,15 @@ class _Deployment:
                 detail = f"{key}: {(*result.refusals, *result.waits)[0]}"
                 is_unshared = any(first.topic is Topic.UNSHARED_CLAIM for first in result.refusals[:1])
                 # After SWL-608 the command deploys the workloads without their objects.
-                raise (usage_error if is_unshared else invalid_request)(
-                    detail, "change that and deploy again"
-                )
+                raise (usage_error if is_unshared else invalid_request)(detail, "fix that and deploy again")
             if key.kind not in WORKLOAD_KINDS:
                 continue
             if key in changed:
                 self._staging.records[key] = self._linked(key, record, result)
             elif result.is_ready and self._follows(record) and digest_of(key, result) != record.deployed:
-                self._staging.warnings.append(f"{key} is not in these files, and follows their change")
+                self._staging.warnings.append(
+                    f"{key} is not in these files, but is updated because it depends on them"
+                )
                 self._staging.records[key] = replace(record, waits=HELD)
 
     def _follows(self, record: Record) -> bool:

@@ -59,7 +59,7 @@ async def notes(services: Services) -> list[Note]:
         service = Service(key, part_of(mapping(record.manifest, "spec")))
         is_due = service.selector and context.now_ms() - record.created_ms >= _NEW_MS
         if is_due and (why := why_without_pods(service, pods[key.namespace])):
-            summary = f"the Service {key.name} in the namespace {key.namespace} leads nowhere"
+            summary = f"the Service {key.name} in the namespace {key.namespace} has no pods behind it"
             step = "correct its selector and apply it again, or delete the Service"
             name = f"service:{key.namespace}/{key.name}"
             found.append(Note(name, summary, why, step, ProblemKind.WORK_UNREACHABLE))

@@ -220,10 +220,13 @@ class Objects:
         for place in filter(self._publishers.get, places):
             (owner, row), number = self._publishers[place], place[0]
             if not is_selected(owner):
-                return f"port {number} leads to {owner.key} of {owner.key.namespace}: choose another"
+                return (
+                    f"port {number} is already used by {owner.key} in the namespace {owner.key.namespace}:"
+                    " choose another port"
+                )
             if why := self._context.services.publishing.unserved(row).get(number):
                 return unserved_ports({number: why})
         deployed = (owner for owner in self._all_owners.by_key.values() if owner.rows)
         if places and not any(map(self._publishers.get, places)) and any(map(is_selected, deployed)):
-            return "its ports lead to no pod: check targetPort, or create the Service again"
+            return "no pod serves the Service's ports: check targetPort, or create the Service again"
         return ""

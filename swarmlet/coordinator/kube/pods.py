@@ -46,7 +46,9 @@ async def locate(kube: KubeCall, container: str = "") -> Located:
     pod = await find_pod(kube)
     owner, rows = pod.owner, pod.owner.containers
     if not rows:
-        raise bad_request(f"pod {kube.name} has not begun:  kubectl describe pod {kube.name}  says why")
+        raise bad_request(
+            f"pod {kube.name} has not started; to see why, run  kubectl describe pod {kube.name}"
+        )
     name = container
     if name not in rows:
         template = owner.template(pod.version)

@@ -33,7 +33,9 @@ _LONGEST_S: Final = 4 * 3600
 _BOOKMARK_S: Final = 60.0
 #: Objects that are prepared without a pause.
 _SLICE: Final = 100
-_EXPIRED: Final = "the changes since that resourceVersion are not kept: list again, and watch from there"
+_EXPIRED: Final = (
+    "the changes since that resourceVersion are no longer stored: list again, and watch from the new version"
+)
 
 
 class _Query:
@@ -55,7 +57,7 @@ class _Query:
         """Return a parameter that is a whole number, 0 without it."""
         text = self._values.get(name) or "0"
         if not (text.isascii() and text.isdigit() and len(text) < 20):
-            raise bad_request(f"{name} is {text[:40]!r}: write a whole number")
+            raise bad_request(f"{name} is {text[:40]!r}: it must be a whole number")
         return int(text)
 
     def flag(self, name: str, *, default: bool = False) -> bool:
@@ -163,7 +165,7 @@ def _position(token: str, journal: Journal) -> tuple[int, str, str]:
     try:
         position = msgspec.json.decode(base64.urlsafe_b64decode(token), type=tuple[int, str, str])
     except ValueError:
-        raise bad_request("continue  is not from a list of this cluster: list again without it") from None
+        raise bad_request("the  continue  token is not from this cluster: list again without it") from None
     if not journal.reaches(position[0]):
         raise StatusError(HTTPStatus.GONE, "the list has changed too much since its first page: list again")
     return position

@@ -32,7 +32,7 @@ async def can_i(routes: Sequence[KubeRoute], kube: KubeCall) -> web.Response:
         is_binary = kube.request.content_type == protobuf.MEDIA_TYPE
         review = protobuf.decode(body) if is_binary else msgspec.json.decode(body, type=dict[str, Any])
     except (ValueError, RecursionError):
-        raise bad_request("the body is no SelfSubjectAccessReview: use  kubectl auth can-i") from None
+        raise bad_request("the body is not a SelfSubjectAccessReview: use  kubectl auth can-i") from None
     spec = mapping(review, "spec")
     reason = _obstacle(routes, kube.context.access, mapping(spec, "resourceAttributes"))
     return _answer(kube, spec, {"allowed": not reason, "reason": reason})

@@ -79,10 +79,15 @@ def _no_route(verb: str, target: Target) -> StatusError:
     verbs = discovery.verbs_of(target.resource).get(target.subresource)
     name = f"{target.resource.title}/{target.subresource[:40]}".rstrip("/")
     if target.subresource == "ephemeralcontainers":  # kubectl shows its own words for a 404
-        message = "no container joins a pod that runs: use  kubectl exec,  or  kubectl run  in its namespace"
+        message = (
+            "containers cannot be added to a running pod: use  kubectl exec,  or  kubectl run  in its"
+            " namespace"
+        )
         return StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
     if verbs is None:
-        return StatusError(HTTPStatus.NOT_FOUND, f"Swarmlet has no {name}: see docs/guides/kubectl.md")
+        return StatusError(
+            HTTPStatus.NOT_FOUND, f"Swarmlet does not support {name}: see docs/guides/kubectl.md"
+        )
     message = f"Swarmlet cannot {verb[:20]} {name}; it can: {', '.join(verbs)}"
     return StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
 

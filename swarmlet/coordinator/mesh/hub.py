@@ -54,9 +54,9 @@ EPHEMERAL_REMOVAL_MS = 3_600_000
 #: Events of the mesh that users see, and the texts for their origins.
 _SHOWN_EVENTS = frozenset({"joined", "suspect", "unreachable", "back", "left", "event"})
 _SAID_BY = {
-    "itself": "it said so itself",
-    "members": "other nodes do not reach it",
-    "coordinator": "no heartbeat came in time",
+    "itself": "the node announced it",
+    "members": "other nodes cannot reach the node",
+    "coordinator": "no heartbeat arrived in time",
 }
 #: Most keys of user events that are kept, to send each event once.
 _MOST_EVENT_KEYS = 256
@@ -160,7 +160,13 @@ class Hub:
             self._start_mesh(str(Address(self._host, address.port)), self._terms.probe_ms)
         except _native.NativeError as fault:
             self._authority = None
-            self._notes = (Note("part:members do not gossip", "members do not gossip", fault.args[-1]),)
+            self._notes = (
+                Note(
+                    "part:members do not gossip",
+                    "gossip (direct status exchange between nodes) is not running",
+                    fault.args[-1],
+                ),
+            )
         for note in self._notes:
             logger.warning("%s", note)
 
@@ -184,9 +190,15 @@ class Hub:
                 "part:members gossip without the coordinator",
                 f"{address} is not an address of this machine",
             )
-            self._notes = (Note(key, "members gossip without the coordinator", why),)
+            self._notes = (
+                Note(
+                    key,
+                    "the coordinator does not take part in gossip (direct status exchange between nodes)",
+                    why,
+                ),
+            )
         else:
-            logger.info("the coordinator gossips", extra={"address": bound})
+            logger.info("the coordinator joined the gossip network", extra={"address": bound})
 
     async def run(self) -> None:
         """Change the epoch each day; the first change skips all epochs that are missing after a restore."""
@@ -241,7 +253,10 @@ class Hub:
                 self._epoch,
             )
         except (_native.NativeError, ValueError) as fault:
-            logger.warning("a node may not gossip", extra={"node": peer.node_uid, "why": str(fault.args[-1])})
+            logger.warning(
+                "failed to admit a node to the gossip network",
+                extra={"node": peer.node_uid, "why": str(fault.args[-1])},
+            )
             return
         authority = self._authority
         peer.send(
@@ -270,7 +285,7 @@ class Hub:
             if peer is not None and peer.phase is Phase.MEMBER:
                 _send_all(peer, event.body)
             return
-        logger.debug("the mesh tells: %s", event.what, extra={"about": event.about, "why": event.why})
+        logger.debug("gossip event: %s", event.what, extra={"about": event.about, "why": event.why})
         if event.what == "removed" and event.about not in self._removed_nodes:
             self._note_removal(event.about)
         peer = self._peers.speaking().get(event.about)
@@ -304,7 +319,7 @@ class Hub:
         except SwarmletError as failure:
             extra = {"code": failure.code, "nodes": command.gone}
             logger.warning(
-                "the coordinator could not record removals that members remember: remove these nodes again",
+                "failed to record node removals that other nodes reported: remove these nodes again",
                 extra=extra,
             )
 
@@ -337,7 +352,7 @@ class Hub:
             raise error(Code.EVENT_UNTOLD, detail="gossip between nodes is turned off in this cluster")
         payload = text.encode()
         if not self._mesh.broadcast(payload):
-            raise error(Code.EVENT_UNTOLD, detail=f"it has {len(payload)} bytes and may have 512")
+            raise error(Code.EVENT_UNTOLD, detail=f"the event has {len(payload)} bytes, and the limit is 512")
         self._event_keys.append(key)
         self.happenings.add(self._clock.wall_ms(), "gossip", "event", "", text)
 

@@ -58,10 +58,16 @@ class Happenings:
         own = (event for event in reversed(self._kept) if event.node_uid == node_uid)
         last = next((event for event in own if event.source == "cloud" or event.what == "down"), None)
         before = last.detail if last is not None and last.what == "interruption" else ""
-        detail = notice and f"{notice}, so its work moves"
+        detail = notice and f"{notice}, so the node's workloads are moved"
         if detail != before:
             what = "interruption" if notice else "withdrawn"
-            self.add(at_ms, "cloud", what, node_uid, detail or "its provider no longer takes it away")
+            self.add(
+                at_ms,
+                "cloud",
+                what,
+                node_uid,
+                detail or "the cloud provider is no longer reclaiming the node",
+            )
 
     def add_of_work(self, key: str, event: Happening) -> None:
         """Add an event of a workload in place of the last with its key, unless that one says the same."""

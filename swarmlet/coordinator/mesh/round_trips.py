@@ -40,7 +40,11 @@ class Measuring:
         """
         peer = self._speaking().get(node_uid)
         if peer is None or peer.mesh is None or len(self._requests) >= MOST_OPEN:
-            raise error(Code.NODE_UNASKED, node=name, detail="it is not connected, or does not gossip")
+            raise error(
+                Code.NODE_UNASKED,
+                node=name,
+                detail="the node is not connected, or does not take part in gossip",
+            )
         self._last_number += 1
         number = self._last_number
         answer: asyncio.Future[MeshMeasured] = asyncio.get_running_loop().create_future()
@@ -50,7 +54,7 @@ class Measuring:
             async with asyncio.timeout(PATIENCE_S):
                 return await answer
         except TimeoutError:
-            raise error(Code.NODE_UNASKED, node=name, detail="it did not answer in time") from None
+            raise error(Code.NODE_UNASKED, node=name, detail="the node did not respond in time") from None
         finally:
             del self._requests[number]
 

@@ -91,10 +91,15 @@ def _evidence(history: _History, boot_id: str, *, replaced: bool, now: float) ->
         older_boots = (boot for boot in history.boots if boot != boot_id)
         history.boots = (*older_boots, boot_id)[-_MOST_BOOTS:]
     if returned:
-        return f"boot {boot_id[:8]} connected again after boot {before[:8]}, so there are two devices"
+        return (
+            f"the node connected with boot id {boot_id[:8]} again after boot id {before[:8]}, so there are"
+            " two devices"
+        )
     if not replaced:
         return None
     history.turns = (*history.turns, now)[-_TURNS:]
     if len(history.turns) == _TURNS and now - history.turns[0] <= _WITHIN_S:
-        return f"its connection was replaced by another {_TURNS} times in {_WITHIN_S / 60:.0f} minutes"
+        return (
+            f"the node's connection was replaced by a new one {_TURNS} times in {_WITHIN_S / 60:.0f} minutes"
+        )
     return None

@@ -222,7 +222,10 @@ class Connections:
         elif kind != _native.KIND_CONTROL:
             peer.hang_up("protocol")
         elif peer.is_flooding:
-            logger.warning("a peer sends faster than it is answered", extra={"peer": peer.seen})
+            logger.warning(
+                "a peer sends messages faster than the coordinator can process them",
+                extra={"peer": peer.seen},
+            )
             peer.hang_up("protocol")
         else:
             peer.inbox.append(payload)
@@ -273,11 +276,14 @@ class Connections:
         try:
             await self._handlers[type(message)](peer, message)
         except SwarmletError as failure:
-            logger.warning("a message could not be taken", extra=_log_fields(peer, message, failure.what))
+            logger.warning("failed to process a message", extra=_log_fields(peer, message, failure.what))
             peer.send(Problem(failure.code, type(message).__name__))
         except Exception:
             # A bug in one handler must not end the connections of all other nodes.
-            logger.exception("a message failed", extra=_log_fields(peer, message, "internal"))
+            logger.exception(
+                "an internal error occurred while processing a message",
+                extra=_log_fields(peer, message, "internal"),
+            )
             peer.hang_up("protocol")
 
     async def _is_recorded(self, peer: Peer, message: AnyMessage) -> bool:

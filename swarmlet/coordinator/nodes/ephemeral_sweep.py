@@ -67,7 +67,7 @@ class EphemeralSweep:
                 await self.once()
             except SwarmletError as failure:
                 extra = {"code": failure.code, "why": failure.what}
-                logger.warning("ephemeral nodes were not removed", extra=extra)
+                logger.warning("failed to remove ephemeral nodes", extra=extra)
 
     async def once(self) -> None:
         """Remove the nodes whose time is over, and delete old records if that is due; raises as the store."""
@@ -81,7 +81,7 @@ class EphemeralSweep:
         for start in range(0, len(overdue), AT_ONCE):
             nodes = tuple(overdue[start : start + AT_ONCE])
             await self._state_writer.apply(ExpireNodes(at_ms=now_ms, actor=ACTOR, nodes=nodes))
-            logger.info("removed ephemeral nodes that stayed away", extra={"nodes": len(nodes)})
+            logger.info("removed ephemeral nodes that stayed offline", extra={"nodes": len(nodes)})
         if now_s - self._forgotten_s >= FORGET_EVERY_S:
             self._forgotten_s = now_s
             await self._forget()

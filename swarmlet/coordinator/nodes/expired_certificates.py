@@ -98,7 +98,9 @@ class ExpiredCertificates:
     def _notify(self, peer: Peer, now_ms: int) -> None:
         extra = {"node": self._cluster.nodes[peer.node_uid].name}
         logger.warning(
-            "a node's certificate has expired: it gets no new workloads until it has renewed it", extra=extra
+            "a node's certificate has expired: the node gets no new workloads until the certificate is"
+            " renewed",
+            extra=extra,
         )
         peer.mesh = None
         if peer.relay is not None:
@@ -106,5 +108,10 @@ class ExpiredCertificates:
         if peer.asked is None or self._clock.boot() > peer.asked + AGAIN_S:
             # A member that waits for its renewal needs no notice. Released agents only log it.
             peer.send(
-                Refused(Code.CERTIFICATE_REFUSED, {"detail": "it has expired: renew it"}, now_ms, peer.seen)
+                Refused(
+                    Code.CERTIFICATE_REFUSED,
+                    {"detail": "the certificate has expired and must be renewed"},
+                    now_ms,
+                    peer.seen,
+                )
             )

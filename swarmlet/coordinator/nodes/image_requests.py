@@ -102,7 +102,11 @@ async def _request(
     except SwarmletError as failure:
         return FetchedImage(failure=failure, may_pass=True)
     except (TimeoutError, ValueError) as fault:
-        detail = "it does not answer" if isinstance(fault, TimeoutError) else "its answer is damaged"
+        detail = (
+            "the node does not respond"
+            if isinstance(fault, TimeoutError)
+            else "the node sent an invalid response"
+        )
         away = error(Code.NODE_UNREACHABLE, node=members.streams.name_of(node_uid), detail=detail)
         return FetchedImage(failure=away, may_pass=True)
     if isinstance(last, NotFetched):
@@ -139,7 +143,7 @@ async def _last_report(node_stream: NodeStream, progress: Callable[[Fetching], N
                 if not isinstance(report, Fetching):
                     return report
                 progress(report)
-            raise await asyncio.wait_for(carrying, _SILENCE_S) or ValueError("no last report")
+            raise await asyncio.wait_for(carrying, _SILENCE_S) or ValueError("the node sent no final report")
         finally:
             writer.close()
             await cancel_all([carrying])

@@ -127,9 +127,9 @@ class Leases:
             await self._state_writer.apply(command)
         except SwarmletError as refusal:
             details = {**extra, "why": refusal.what}
-            logger.warning("the absence of nodes could not be recorded", extra=details)
+            logger.warning("failed to record that nodes are offline", extra=details)
         else:
-            logger.warning("the coordinator restarted and waits for nodes to come back", extra=extra)
+            logger.warning("the coordinator restarted and is waiting for nodes to reconnect", extra=extra)
 
     async def _handle_events(self, node_uid: str) -> None:
         try:

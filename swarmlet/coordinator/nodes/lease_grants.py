@@ -74,7 +74,9 @@ class LeaseGrants:
         if self._is_labelled(peer.node_uid):
             return
         if self.older_coordinator is not None and (name := await self.older_coordinator()):
-            logger.warning("low-data mode waits for the update of a coordinator", extra={"coordinator": name})
+            logger.warning(
+                "low-data mode is unavailable until a coordinator is updated", extra={"coordinator": name}
+            )
         elif await self._label(peer.node_uid, "true"):
             self._unlabelled.discard(peer.node_uid)
 
@@ -144,6 +146,6 @@ class LeaseGrants:
                 LabelNode(at_ms=now_ms, actor=ACTOR, node_uid=node_uid, labels={LONG_LEASE: value})
             )
         except SwarmletError as failure:
-            logger.warning("a node's kind of lease was not recorded", extra={"why": failure.what})
+            logger.warning("failed to record a node's heartbeat timeout", extra={"why": failure.what})
             return False
         return True

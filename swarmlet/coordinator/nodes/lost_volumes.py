@@ -58,7 +58,9 @@ class LostVolumes:
                     self._tell("volume-lost", place[0], why)
                 for node_uid, key in sorted(self._told - found.keys()):
                     self._tell(
-                        "volume-settled", node_uid, f"{key[0]}/{key[2]} is there again, or was given up"
+                        "volume-settled",
+                        node_uid,
+                        f"the lost volume {key[0]}/{key[2]} was found again, or was abandoned",
                     )
                 self._told = set(found)
                 for node, target in self._inheritances({node_uid for node_uid, _ in found}):
@@ -91,7 +93,7 @@ class LostVolumes:
                 await read_answer(stream)
         except (SwarmletError, TimeoutError) as failure:
             logger.warning(
-                "a node did not look for earlier volumes", extra={"node": node.name, "why": str(failure)}
+                "failed to check a node for earlier volumes", extra={"node": node.name, "why": str(failure)}
             )
             await asyncio.sleep(_RETRY_S)
             self._asked.discard(node.node_uid)

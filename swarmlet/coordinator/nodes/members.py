@@ -224,8 +224,13 @@ class Members:
         """Refuse a member with another protocol version; send and record the reason."""
         ours = m.PROTOCOL_VERSION
         fields = {"address": "", "theirs": str(ours), "ours": str(theirs)}
-        reason = f"it speaks protocol version {theirs}, the coordinator {ours}: update the older of the two"
-        logger.warning("a node of another version was refused", extra={"node": peer.node_uid, "why": reason})
+        reason = (
+            f"the node uses protocol version {theirs}, and the coordinator uses {ours}: update whichever is"
+            " older"
+        )
+        logger.warning(
+            "refused a node with an incompatible version", extra={"node": peer.node_uid, "why": reason}
+        )
         peer.send(m.Refused(Code.PROTOCOL_VERSION, fields, self._clock.wall_ms(), peer.seen))
         self._registry.closed(peer.node_uid, reason)
         peer.hang_up("protocol-version")
@@ -325,7 +330,8 @@ class Members:
         wait_s = self._pace.wait_s(peer.node_uid, self._clock.boot())
         if wait_s > 0:
             logger.warning(
-                "a node reports too much", extra={"node": peer.node_uid, "wait_s": round(wait_s, 1)}
+                "a node sends reports too often, and is throttled",
+                extra={"node": peer.node_uid, "wait_s": round(wait_s, 1)},
             )
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(wait_s, MOST_WAIT_S)):
@@ -352,12 +358,12 @@ class Members:
         peer.hang_up("left")
 
     async def _goodbye(self, peer: Peer, message: m.Goodbye) -> None:
-        self._registry.closed(peer.node_uid, f"it said goodbye: {message.reason[:40]}")
+        self._registry.closed(peer.node_uid, f"the agent disconnected: {message.reason[:40]}")
         peer.hang_up("closed")
 
     async def _problem(self, peer: Peer, message: m.Problem) -> None:
         extra = {"node": peer.node_uid, "code": message.code[:16], "about": message.about[:80]}
-        logger.warning("a node could not take a message", extra=extra)
+        logger.warning("a node failed to process a message", extra=extra)
 
     # ---- the current connection of each node
 

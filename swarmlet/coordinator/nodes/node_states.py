@@ -106,7 +106,7 @@ class NodeStates:
             if node.state is NodeState.READY:
                 ready.append(node.node_uid)
         self._startup_grace = StartupGrace(expected, self.terms.lease_ms / 1000 + self._return_s, just_lapsed)
-        reason = "the coordinator restarted and waits for the node to come back"
+        reason = "the coordinator restarted and is waiting for the node to reconnect"
         parts = [tuple(ready[start : start + AT_ONCE]) for start in range(0, len(ready), AT_ONCE)]
         return [SuspectNodes(at_ms=at_ms, actor=ACTOR, nodes=part, reason=reason) for part in parts], expected
 
@@ -219,15 +219,17 @@ class NodeStates:
         age = f"{age_ms / 1000:.0f} s"
         ending = self._end_reasons.get(node.node_uid)
         if change == "suspect":
-            return f"its connection ended ({ending})" if ending else f"no heartbeat for {age}"
+            return f"the connection was closed ({ending})" if ending else f"no heartbeat for {age}"
         if change == "lost":
-            cause = f"its connection ended ({ending}) and " if ending else ""
+            cause = f"the connection was closed ({ending}) and " if ending else ""
             lease_s = self.terms.longest_ms(node) / 1000
-            return f"{cause}no heartbeat came for {age}: after {lease_s:g} s a node counts as down"
+            return f"{cause}no heartbeat arrived for {age} (a node counts as down after {lease_s:g} s)"
         if node.state is NodeState.JOINED:
-            return "it connected with its certificate"
+            return "the node connected for the first time"
         return (
-            "it answers again" if node.state is NodeState.SUSPECT else f"it is back after being {node.state}"
+            "the node is responding again"
+            if node.state is NodeState.SUSPECT
+            else f"the node is back after being {node.state}"
         )
 
 
@@ -272,5 +274,8 @@ class StartupGrace:
             return None
         late_count = len(self._missing.intersection(chain(down, self._lapsed)))
         nodes = "1 node" if late_count == 1 else f"{late_count} nodes"
-        reason = f"the coordinator started a while ago and waits for {nodes} to come back as others do"
+        reason = (
+            f"the coordinator started recently, and is waiting for {nodes} to reconnect while other nodes"
+            " are still reconnecting"
+        )
         return Suspension(reason, None if self._until == math.inf else self._until - now)

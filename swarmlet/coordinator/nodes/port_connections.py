@@ -143,7 +143,7 @@ class PortConnections:
                 self.on_refused(backend.target.assignment_id, backend.target.port)
                 self.refusals[port] = printable(str(failure.fields.get("detail", "")), 100)
             extra = {"port": port, "node": backend.node_uid, "why": str(failure)}
-            logger.debug("a replica did not take a connection", extra=extra)
+            logger.debug("a replica did not accept a connection", extra=extra)
 
     @contextlib.asynccontextmanager
     async def _stream(self, end: Backend, port: ShareKey) -> AsyncIterator[NodeStream]:
@@ -159,7 +159,7 @@ class PortConnections:
         shares = self.shares[node_uid]
         shares.add(port)
         if shares.is_nearly_full(most := self.limit_of(node_uid) or MOST_TO_PORTS):
-            text = "a node carries nearly as many connections as it can"
+            text = "a node is close to its connection limit"
             self._warnings.warn(text, port, node=self._name_of(node_uid), open=shares.total, most=most)
         try:
             yield self._opening[node_uid, port]

@@ -66,7 +66,7 @@ class Returning:
 
     async def _recover(self, certificate: Certificate, message: m.AnyMessage, seen: str) -> str | None:
         if self._apply is None:
-            return "the cluster does not know it yet"
+            return "the node is not in the cluster's database yet"
         command = RecoverNode(
             at_ms=self._clock.wall_ms(),
             actor=f"node:{certificate.node_uid}",
@@ -83,7 +83,8 @@ class Returning:
                 "revoked" if refusal.code == Code.NODE_REVOKED else refusal.fields.get("detail", refusal.what)
             )
         logger.warning(
-            "a node came back with a newer certificate than the database knows: was a backup restored?",
+            "a node reconnected with a newer certificate than the one in the database: was a backup"
+            " restored?",
             extra={"node": command.name, "uid": command.node_uid},
         )
         return None

@@ -73,12 +73,15 @@ class Brake:
         if total >= LEAST and 2 * self._absent > total:
             self._settled_s = now + SETTLE_S
             return Suspension(
-                f"reassignment is suspended: {self._absent} of {total} nodes went away within "
-                f"{WINDOW_S:.0f} s, which looks like the network; it resumes when they come back or are "
-                "removed (stratoswarm nodes rm)"
+                f"reassignment is suspended: {self._absent} of {total} nodes went offline within"
+                f" {WINDOW_S:.0f} s, which suggests a network failure; workloads are moved again once those"
+                " nodes reconnect or are removed (stratoswarm nodes rm)"
             )
         if self._settled_s is None or now >= self._settled_s:
             self._event_began_s, self._absent, self._settled_s = None, 0, None
             return None
-        reason = "reassignment is suspended: enough nodes are back, and the others have a minute to follow"
+        reason = (
+            "reassignment is suspended: enough nodes are back, and the remaining nodes have one more minute"
+            " to reconnect"
+        )
         return Suspension(reason, self._settled_s - now)

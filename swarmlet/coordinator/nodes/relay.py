@@ -75,7 +75,7 @@ class Stream:
         if self._has_ended or not data:
             return  # empty data costs no credit, so it must not be kept
         if self._buffered + len(data) > 2 * WINDOW:
-            self.end(BrokenStreamError("it sent more than the coordinator asked for"))
+            self.end(BrokenStreamError("the node sent more data than the coordinator requested"))
             return
         self._buffered += len(data)
         self._chunks.append(data)
@@ -160,7 +160,7 @@ class Relay:
         try:
             sent = self._peer.send(replace(request, stream=stream.number))
             if not (sent and self._grant(stream.number, WINDOW)):
-                raise BrokenStreamError("the connection to it is busy")
+                raise BrokenStreamError("the connection to the node is busy")
             yield stream
         finally:
             self._free(stream.number)
@@ -190,7 +190,7 @@ class Relay:
         self._to_ports += is_port
         try:
             if not self._peer.send(StreamOpen(number, end)):
-                raise broken("the connection to it is busy")
+                raise broken("the connection to the node is busy")
             # Files queue up on a slow line, so silence is no sign of a dead node.
             await node_stream.opened(None if isinstance(end, ContentTarget) else self._is_responsive)
             yield node_stream
@@ -240,7 +240,7 @@ class Relay:
     def close(self) -> None:
         """End every stream, because the connection ended."""
         for stream in self._streams.values():
-            stream.end(BrokenStreamError("the connection to it ended"))
+            stream.end(BrokenStreamError("the connection to the node was closed"))
         self._streams.clear()
         for node_stream in self._node_streams.values():
             node_stream.lost()
@@ -280,7 +280,7 @@ class Relay:
         else:
             count, most = count - self._to_ports, MOST_STREAMS
         if count >= most:
-            raise BrokenStreamError(f"{most} readers already read from it")
+            raise BrokenStreamError(f"{most} streams from the node are already open, which is the limit")
         # Numbers are reused last, so that late frames of a closed stream do not reach a new one.
         self._last = self._last % _LAST_NUMBER + 1
         while self._last in self._streams or self._last in self._node_streams or self._last in self._too_soon:
@@ -304,4 +304,8 @@ class Relay:
 
 def _error_text(code: str) -> str:
     entry = CATALOGUE.get(code)
-    return f"it answers {code}" if entry is None or "{" in entry.what else f"it answers {entry.what} ({code})"
+    return (
+        f"the node returned the error {code}"
+        if entry is None or "{" in entry.what
+        else f"the node returned an error: {entry.what} ({code})"
+    )

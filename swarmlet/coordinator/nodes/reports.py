@@ -112,7 +112,9 @@ class Reports:
         for observation in message.observations:
             waiting.add(observation)
         if waiting.size > MOST_WAITING:
-            logger.warning("a node reports more than its replicas can", extra={"node": peer.node_uid})
+            logger.warning(
+                "a node sent more status reports than its replicas can produce", extra={"node": peer.node_uid}
+            )
             peer.hang_up("protocol")
         if is_idle:
             self._spawn(self._record_pending(peer))

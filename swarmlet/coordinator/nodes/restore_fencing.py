@@ -102,7 +102,7 @@ class RestoreFencing:
         try:
             await asyncio.to_thread(write_restores, self._directory, self._restores)
         except SwarmletError as failure:  # after a restart the nodes report it again
-            logger.warning("the restore could not be noted on the disk", extra={"why": failure.what})
+            logger.warning("failed to record the restore on disk", extra={"why": failure.what})
         try:
             if self.tell_others is not None:
                 await self.tell_others(restore)

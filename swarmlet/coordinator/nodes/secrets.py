@@ -48,10 +48,10 @@ class Secrets:
         """Return a secret sealed for a node, if a replica there needs the secret."""
         specs = map(self._cluster.sent_spec, self._cluster.live_on(node_uid))
         if not self._is_lent(node_uid, secret) and not any(secret in spec.secrets for spec in specs):
-            raise LookupError("nothing that the cluster wants on this node needs it")
+            raise LookupError("no workload assigned to this node needs the secret")
         stored = await self._store.read(queries.secret, secret.name, secret.version or None)
         if stored is None:
-            raise LookupError("it was removed")
+            raise LookupError("the secret was removed")
         value = self._keys.unseal(stored.value, "secret", secret.name)
         return sealed_for(key, secret.about(node_uid), value)
 

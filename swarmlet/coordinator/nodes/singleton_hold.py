@@ -24,9 +24,11 @@ CALL_S: Final = 40.0
 _MARGIN_S: Final = 3.0
 _LOOK_S: Final = 0.05
 
-_RESTORED: Final = "the cluster was just restored, and the leases of the old coordinator have to lapse first"
+_RESTORED: Final = (
+    "the cluster was just restored, and replicas started by the old coordinator may still be running"
+)
 _MISSING: Final = (
-    "most nodes are not back since the coordinator started, and may have moved to a restored cluster"
+    "most nodes have not reconnected since the coordinator started, and may have moved to a restored cluster"
 )
 
 
@@ -44,10 +46,15 @@ class SingletonHold(NamedTuple):
     def reason(self, up_s: float, connected: Collection[str]) -> str:
         """Return why singletons wait ``up_s`` seconds after the start, or an empty text."""
         if up_s < self.restored_s:
-            return f"singletons wait for {self.restored_s:.0f} s: {_RESTORED}"
+            return (
+                f"singletons (workloads that must never run twice) wait for {self.restored_s:.0f} s:"
+                f" {_RESTORED}"
+            )
         returned = sum(node_uid in connected for node_uid in self.expected)
         if up_s < CALL_S and self.expected and 2 * returned <= len(self.expected):
-            return f"singletons wait for up to {CALL_S:.0f} s: {_MISSING}"
+            return (
+                f"singletons (workloads that must never run twice) wait for up to {CALL_S:.0f} s: {_MISSING}"
+            )
         return ""
 
 

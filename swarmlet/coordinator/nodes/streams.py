@@ -127,7 +127,7 @@ class Streams:
         except BrokenStreamError as reason:
             raise broken(str(reason)) from None
         if _KNOWN_BY.get(type(end), STREAMS) not in self._cluster.features.get(node_uid, ()):
-            raise broken(f"its agent is too old for it: update swarmlet on {name}")
+            raise broken(f"the node's agent is too old for this command: update swarmlet on {name}")
         async with relay.open_stream(end, broken) as node_stream:
             yield node_stream
 
@@ -167,12 +167,14 @@ class Streams:
         """Send a node a requested file; after an interruption the node requests the rest."""
         # A repeated request from the start means damage, on this disk or on the way.
         if want.attempt and not want.offset and not await asyncio.to_thread(self._is_intact, want.digest):
-            peer.send(ContentNone(want.digest[:64], "it was damaged on the coordinator's disk, or removed"))
+            peer.send(
+                ContentNone(want.digest[:64], "the file on the coordinator's disk is damaged or was removed")
+            )
             return
         try:
             file = self._content.open(want.digest, want.offset)
         except FileNotFoundError:
-            peer.send(ContentNone(want.digest[:64], "nobody has uploaded it, or it was removed"))
+            peer.send(ContentNone(want.digest[:64], "the file was never uploaded, or was removed"))
             return
         try:
             async with self.open_stream(
@@ -200,7 +202,7 @@ class Streams:
         if peer is None or not peer.welcomed:
             raise BrokenStreamError("the node is not connected")
         if peer.follow(self._clock.wall_ms()) is not Phase.MEMBER:
-            raise BrokenStreamError("the node renews its certificate first")
+            raise BrokenStreamError("the node must renew its certificate first")
         if peer.relay is None:
             peer.relay = Relay(peer, peer.most_connections)
         return peer.relay

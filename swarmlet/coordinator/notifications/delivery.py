@@ -42,7 +42,7 @@ async def deliver(url: str, messages: Sequence[Message]) -> Outcome:
     try:
         process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, stderr=DEVNULL)
     except OSError as failure:
-        return Outcome(failure=f"the sender did not start: {failure.strerror}")
+        return Outcome(failure=f"failed to start the process that sends notifications: {failure.strerror}")
     assert process.stdin is not None and process.stdout is not None  # noqa: PT018, S101 - both are pipes
     try:
         async with asyncio.timeout(TIMEOUT_S):
@@ -51,9 +51,9 @@ async def deliver(url: str, messages: Sequence[Message]) -> Outcome:
             async for line in process.stdout:
                 with contextlib.suppress(msgspec.DecodeError):
                     outcome = msgspec.json.decode(line, type=Outcome)
-            why = f"the sender ended with code {await process.wait()}"
+            why = f"the process that sends notifications exited with code {await process.wait()}"
     except TimeoutError:
-        why = f"no answer came within {TIMEOUT_S:.0f} s"
+        why = f"no response within {TIMEOUT_S:.0f} s"
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()

@@ -39,12 +39,15 @@ class Message(NamedTuple):
 
 def begun(problem: ProblemView, calm_ms: int = 0) -> Message:
     """Return the message about a new problem; with ``calm_ms`` about one that keeps coming back."""
-    work = [f"{one.name} ({min(one.running, one.wanted)} of {one.wanted} run)" for one in problem.workloads]
+    work = [
+        f"{one.name} ({min(one.running, one.wanted)} of {one.wanted} running)" for one in problem.workloads
+    ]
     lines = (
         without_output(problem.detail, problem.cause),
-        f"Devices: {few([node.name for node in problem.nodes], _NAMED)}" if len(problem.nodes) > 1 else "",
+        f"Nodes: {few([node.name for node in problem.nodes], _NAMED)}" if len(problem.nodes) > 1 else "",
         f"It affects {few(work, _NAMED)}" if work else "",
-        f"This keeps happening. The next message comes after {spoken(calm_ms / 1000)} without it."
+        "This keeps happening. You will be notified again once the problem has been gone for"
+        f" {spoken(calm_ms / 1000)}."
         if calm_ms
         else "",
         f"Next: {problem.next_step or 'stratoswarm problems'}",
@@ -57,18 +60,24 @@ def begun(problem: ProblemView, calm_ms: int = 0) -> Message:
 def over(notice: Notice, ended_ms: int) -> Message:
     """Return the message that a problem has ended."""
     length = spoken((ended_ms - notice.since_ms) / 1000)
-    return _message("success", f"Resolved: {notice.summary}", [f"It is over, after {length}."])
+    return _message("success", f"Resolved: {notice.summary}", [f"The problem lasted {length}."])
 
 
 def closed(notice: Notice) -> Message:
     """Return the message that a problem has ended without a fix."""
-    return _message("info", f"Closed: {notice.summary}", ["It was stopped, removed or replaced."])
+    return _message(
+        "info",
+        f"Closed: {notice.summary}",
+        ["The affected node or workload was stopped, removed or replaced."],
+    )
 
 
 def trial(user: str) -> Message:
     """Return the message that tries a receiver."""
     return _message(
-        "info", "This is a test message", [f"{user} sent it. The cluster's problems arrive here."]
+        "info",
+        "This is a test message",
+        [f"{user} sent this test. Notifications about the cluster's problems will arrive here."],
     )
 
 

@@ -65,7 +65,7 @@ class Outbox:
         return [
             Note(
                 f"receiver:{name}",
-                f"notifications do not reach {name}",
+                f"notifications cannot be delivered to {name}",
                 step=f" stratoswarm notify test {name}",
             )
             for name, queue in self.queues.items()

@@ -72,7 +72,9 @@ def _send(job: Job) -> Iterator[Outcome]:
         yield Outcome(failure=f"Apprise is not installed; next: {extra_command('coordinator')}")
         return
     if named := _FILES.search(unquote(job.url)):
-        yield Outcome(failure=f"its parameter {named[1]} would read a file of the coordinator's machine")
+        yield Outcome(
+            failure=f"the URL's parameter {named[1]} would read a file on the coordinator's machine"
+        )
         return
     logger = logging.getLogger("apprise")
     logger.addHandler(reasons := _Reasons())
@@ -84,10 +86,10 @@ def _send(job: Job) -> Iterator[Outcome]:
     )  # fmt: skip
     receiver = apprise.Apprise.instantiate(job.url, asset)
     if receiver is None:  # its reasons quote the URL, and nobody knows which part of a broken one is secret
-        yield Outcome(failure="Apprise cannot read the URL: its service is unknown, or a part is missing")
+        yield Outcome(failure="Apprise cannot parse the URL: the service is unknown, or a part is missing")
         return
     if not 0 <= (receiver.port or 0) <= _LAST_PORT:
-        yield Outcome(failure=f"its port is no number from 1 to {_LAST_PORT}")
+        yield Outcome(failure=f"the URL's port must be a number from 1 to {_LAST_PORT}")
         return
     service, sender = str(receiver.service_name), apprise.Apprise(receiver, asset)
     if receiver.overflow_mode == apprise.OverflowMode.UPSTREAM:  # which leaves a long text to be refused
@@ -107,7 +109,7 @@ def _send(job: Job) -> Iterator[Outcome]:
             reasons.is_refusal and takes(message._replace(body="Next: stratoswarm problems"))
         ):
             why = without_secrets(": ".join(dict.fromkeys(reasons.said)), job.url)
-            yield Outcome(service, sent, why or "it did not take it", reasons.is_refusal)
+            yield Outcome(service, sent, why or "the service did not accept the message", reasons.is_refusal)
             return
         yield Outcome(service, sent + 1)
 

@@ -85,7 +85,7 @@ class AddressExchange:
             raise error(Code.NO_LEADER)
         place = msgspec.json.decode(await request.read(), type=CoordinatorAddresses)
         logger.info(
-            "a coordinator has another address", extra={"coordinator": coordinator.name, "now": place.api}
+            "a coordinator's address has changed", extra={"coordinator": coordinator.name, "now": place.api}
         )
         await self._record(coordinator.number, place)
         return web.Response()

@@ -201,7 +201,7 @@ class Peers:
                 with contextlib.suppress(aiohttp.ClientError, OSError, RuntimeError):
                     await self._exchange(peer, session)
                 if peer.answers:
-                    logger.warning("a coordinator does not answer", extra={"coordinator": peer.record.name})
+                    logger.warning("a coordinator does not respond", extra={"coordinator": peer.record.name})
                 peer.answers = False
                 peer.waiting.clear()
                 await asyncio.sleep(_PAUSE_S)

@@ -130,7 +130,7 @@ class Files:
         for digest in await asyncio.to_thread(self._missing):
             try:
                 if not await self._ensure(digest, self._others.all()):
-                    logger.warning("no coordinator has a file", extra={"digest": digest})
+                    logger.warning("a file is missing on all coordinators", extra={"digest": digest})
             except SwarmletError as failure:
                 failures.append(failure)
         if failures:
@@ -158,7 +158,9 @@ class Files:
         for digest in digests:
             if not await self._ensure(digest, [source]):
                 raise error(
-                    Code.OTHER_COORDINATOR_AWAY, name=source.name, detail=f"it has no file {digest[:12]}"
+                    Code.OTHER_COORDINATOR_AWAY,
+                    name=source.name,
+                    detail=f"it does not have the file {digest[:12]}",
                 )
 
     async def _ensure(self, digest: str, sources: Collection[CoordinatorRecord]) -> bool:

@@ -178,12 +178,12 @@ class Group:
             SwarmletError: This coordinator cannot continue.
         """
         while True:
-            self.watchdog.step = "could not apply the log"
+            self.watchdog.step = "could not apply the replicated log"
             await self.leadership.until(lambda role: role.serves)
             await self.watchdog.pass_on_if_unfit(self.ear.connected)
-            self.watchdog.step = "got no keys from the others"
+            self.watchdog.step = "received no keys from the other coordinators"
             if await self.keys.catch_up():
-                self.watchdog.step = "did not get ready"
+                self.watchdog.step = "did not become ready"
                 self.watchdog.clock.settle()
                 return
 
@@ -200,7 +200,9 @@ class Group:
                     await self.files.fill()
                 except (SwarmletError, OSError) as failure:
                     why = failure.what if isinstance(failure, SwarmletError) else str(failure)
-                    logger.warning("this coordinator lacks something", extra={"why": why})
+                    logger.warning(
+                        "this coordinator failed to sync with the other coordinators", extra={"why": why}
+                    )
             await asyncio.sleep(_LOOK_S)
 
     def _send(self, messages: Sequence[tuple[int, bytes]]) -> None:
@@ -254,7 +256,7 @@ class Group:
                 return False
             step = f"stratoswarm cluster members handover {self.own_name()}"
             extra = {"why": failure.what, "next": step}
-            logger.warning("the clock is accepted once this coordinator leads", extra=extra)
+            logger.warning("--accept-clock takes effect once this coordinator is the leader", extra=extra)
         return True
 
     async def _give_lead(self, request: web.Request) -> web.Response:

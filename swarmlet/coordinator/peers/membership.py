@@ -95,7 +95,7 @@ class Membership:
             new_voters = without(new_voters | {0}, 0, (), own)
         if new_voters != voters:
             await self._vote(new_voters)
-            logger.info("votes were given", extra={"voters": len(new_voters)})
+            logger.info("added voting members for leader elections", extra={"voters": len(new_voters)})
             await self._keys.share()
 
     async def _vote(

@@ -118,7 +118,7 @@ class PeerServer:
         member, visitor = request.headers.get(MEMBER, ""), opener(request)
         if not (self.knows(request) and member.isascii() and member.isdigit()):
             logger.warning(
-                "a request for coordinators alone was refused: its certificate is no coordinator's",
+                "refused a coordinator-only request: the client's certificate is not a coordinator's",
                 extra={"seen": request.remote},
             )
             return web.Response(status=403)

@@ -161,7 +161,7 @@ class OtherCoordinators:
 def _detail(coordinator: CoordinatorRecord, failure: Exception) -> str:
     """Return why a request failed; aiohttp's own text for a failed connection shows its TLS object."""
     if not isinstance(failure, aiohttp.ClientConnectorError):
-        return str(failure) or "no answer in time"
+        return str(failure) or "no response in time"
     cause = failure.__cause__
     if isinstance(cause, ConnectionError) and cause.errno:
         return f"{coordinator.api}: {os.strerror(cause.errno).lower()}"
@@ -173,7 +173,11 @@ def _refusal(coordinator: CoordinatorRecord, body: bytes) -> SwarmletError:
         refusal = msgspec.json.decode(body, type=ErrorView).error
         if refusal.code in CATALOGUE:
             return error(refusal.code, **refusal.fields)
-    return error(Code.OTHER_COORDINATOR_AWAY, name=coordinator.name, detail="it refuses without a reason")
+    return error(
+        Code.OTHER_COORDINATOR_AWAY,
+        name=coordinator.name,
+        detail="it refused the request without giving a reason",
+    )
 
 
 def _begin(path: Path) -> None:

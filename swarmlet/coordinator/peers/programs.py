@@ -22,7 +22,9 @@ from swarmlet.model.updates import UpdateStatus
 _PATH: Final = "/group/program"
 #: Seconds in which a coordinator has to tell its status.
 _ANSWER_S: Final = 10.0
-_TOO_OLD: Final = UpdateStatus(refusal="it is too old to update itself; install the new version there, once")
+_TOO_OLD: Final = UpdateStatus(
+    refusal="the coordinator is too old to update itself; install the new version on its machine by hand once"
+)
 
 
 class Programs:

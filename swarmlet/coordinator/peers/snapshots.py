@@ -103,7 +103,9 @@ class Copies:
         """Let a coordinator fetch a copy, and report to the log whether it did."""
         has_copy, record = False, self._others.records.get(number)
         if record is not None:
-            logger.info("a coordinator fetches a copy of the database", extra={"coordinator": record.name})
+            logger.info(
+                "a coordinator is fetching a copy of the database", extra={"coordinator": record.name}
+            )
             try:
                 has_copy = await self._has_started_anew(record)
             except SwarmletError as failure:
@@ -143,7 +145,7 @@ class Copies:
 
     async def _fetch(self, source: CoordinatorRecord) -> int:
         """Fetch a copy, and return the last entry in it."""
-        logger.info("this coordinator was away for long: it fetches a copy of the database")
+        logger.info("this coordinator is too far behind, and is fetching a copy of the database")
         draft = self._directory / f"{COPY}.part"
         await self._others.fetch(source, _DATABASE, draft)
         entry = (await asyncio.to_thread(applied_in, draft)).log_index

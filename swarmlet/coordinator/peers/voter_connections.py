@@ -85,7 +85,7 @@ class _NodeConnection:
             return None
         length, kind, _, _ = _HEAD.unpack_from(self._plain)
         if kind != KIND_CONTROL or length > _LONGEST_FRAME:
-            raise ConnectionError("a frame that is none")
+            raise ConnectionError("invalid WebSocket frame")
         end = _HEAD.size + length
         if len(self._plain) < end:
             return None
@@ -167,7 +167,7 @@ class Ballots:
             if number:
                 await self._exchange(number, line)
         except (OSError, TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
-            logger.debug("a node that votes is gone", extra={"why": str(failure)})
+            logger.debug("a voting node disconnected", extra={"why": str(failure)})
         finally:
             writer.close()
 

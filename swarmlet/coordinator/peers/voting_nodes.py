@@ -162,7 +162,7 @@ class VotingNodes:
             node_uid = steadiest(cluster.nodes.values(), cluster.features, cluster.ailments, hosts)
             if node_uid is not None:
                 await self.give_vote(node_uid, asked=False)
-                logger.info("a node votes with the coordinators", extra={"node": cluster.called(node_uid)})
+                logger.info("a node now votes in leader elections", extra={"node": cluster.called(node_uid)})
 
     async def _pass_on(self, voter: VoterRecord) -> bool:
         """Give the vote of a removed node to the device that replaced it; return whether one can have it."""
@@ -173,7 +173,7 @@ class VotingNodes:
         try:
             self._refuse_neighbour(heir_uid)
         except SwarmletError as failure:
-            logger.warning("a vote is not passed on", extra={"why": failure.what})
+            logger.warning("failed to transfer a node's vote", extra={"why": failure.what})
             return False
         await self.give_vote(heir_uid, asked=True, instead_of=voter.number)
         return True
@@ -215,7 +215,10 @@ class VotingNodes:
             None,
         )
         if neighbour is not None:
-            detail = f"it is on the machine of the coordinator {neighbour}, which would have two votes"
+            detail = (
+                f"the node is on the same machine as the coordinator {neighbour}, so that machine would have"
+                " two votes"
+            )
             raise error(Code.NODE_CANNOT_VOTE, name=node.name, detail=detail)
 
     def _give_command(self, number: int, uid: str, *, asked: bool, instead_of: int | None = None) -> GiveVote:
@@ -260,10 +263,10 @@ class VotingNodes:
             if number not in self._leadership.voters:
                 return await self.begin(number)
             # The node voted, and may have forgotten for whom: only a new member can begin without the log.
-            logger.warning("a node lost its copy of the log: it gets another vote")
+            logger.warning("a voting node lost its copy of the replicated log, and is added as a new voter")
             await self.give_vote(voter.node_uid, asked=voter.asked, instead_of=number)
         except SwarmletError as failure:
-            logger.warning("a node cannot vote yet", extra={"why": failure.what})
+            logger.warning("a node cannot vote in leader elections yet", extra={"why": failure.what})
         return False
 
     async def begin(self, number: int) -> bool:
@@ -306,11 +309,11 @@ async def chosen(cluster: ClusterState, name: str, clock: Clock) -> str:
         await asyncio.sleep(0.05)
     features = cluster.features.get(uid)
     if features is None or VOTES not in features:
-        absence = "it has not connected since this coordinator became the leader"
+        absence = "the node has not connected since this coordinator became the leader"
         raise error(
             Code.NODE_CANNOT_VOTE,
             name=name,
-            detail=absence if features is None else "its agent is of an older version",
+            detail=absence if features is None else "the node's agent is too old",
         )
     return uid
 

@@ -199,9 +199,13 @@ class Watchdog:
         heir = self._parts.others.records.get(due.heir or 0)
         level = logging.INFO if self.is_ending else logging.WARNING
         if heir is None:
-            logger.log(level, "no other coordinator can take the lead from this one", extra={"why": due.why})
+            logger.log(level, "no other coordinator can take over as the leader", extra={"why": due.why})
             return
-        logger.log(level, "this coordinator gives the lead away", extra={"why": due.why, "to": heir.name})
+        logger.log(
+            level,
+            "this coordinator is handing over to another leader",
+            extra={"why": due.why, "to": heir.name},
+        )
         if rests:
             self._rest.begin(self.clock.boot())
             self._rests = True
@@ -224,12 +228,16 @@ class Watchdog:
         self._count_waiting()
         trouble = self.trouble()
         if trouble and not (self._last_trouble or self.is_ending):
-            logger.warning("this coordinator leads only if no other one can", extra={"why": trouble})
+            logger.warning(
+                "this coordinator will be the leader only if no other coordinator can", extra={"why": trouble}
+            )
         elif self._last_trouble and not trouble:
             solved = (
-                "its disk has room" if self._last_trouble == leader_health.DISK_FULL else "its clock is right"
+                "its disk has free space"
+                if self._last_trouble == leader_health.DISK_FULL
+                else "its clock is correct"
             )
-            logger.warning("this coordinator can lead again", extra={"why": solved})
+            logger.warning("this coordinator can be the leader again", extra={"why": solved})
         self._last_trouble = trouble
         if self._leads():
             self.give_away()

@@ -26,7 +26,7 @@ from swarmlet.model.records import AssignmentRecord
 
 #: Why a node gets no more tasks of a batch for now.
 SERVED: Final = NodeRefusal(
-    "batch", "it already runs as many of these tasks as it can at a time; the others follow"
+    "batch", "the node already runs as many of these tasks as it can; the remaining tasks start later"
 )
 #: A task is short if it ends within so many milliseconds of its placement.
 SHORT_MS: Final = 1000
@@ -177,7 +177,7 @@ class Candidates:
         """Return why a given node cannot run a replica now; ``past_cordon`` for one that is not new there."""
         member = self._pool.find(node_uid)
         if member is None:
-            return NodeRefusal("state", "it is not a member of the cluster")
+            return NodeRefusal("state", "the node is not a member of the cluster")
         _, group = member
         usage = self._usage.get(node_uid, group.usage)
         unmet, facts = self._unmet.get(node_uid), group.facts

@@ -99,7 +99,7 @@ def _is_unstarted(cluster: ClusterState, workload: WorkloadRecord) -> bool:
 
 def runs_on(app: str) -> str:
     """Return the beginning of a reason that names the node of an application."""
-    return f"its app {app} runs together, on"
+    return f"all of the app {app} must run together on"
 
 
 def members_of(cluster: ClusterState, app: str) -> Iterator[WorkloadRecord]:
@@ -114,7 +114,7 @@ def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRe
     """Return the node that has the volumes of an application, or runs it; ``None`` before it has one."""
     homes = homes_of(cluster, members)
     if homes:
-        return AppPlacement(cluster.nodes[_commonest(homes)], f"the data of its app {app} is on")
+        return AppPlacement(cluster.nodes[_commonest(homes)], f"the data of the app {app} is on")
     current, earlier = Counter[str](), Counter[str]()
     for member in members:
         for record in cluster.latest(member.workload_id).values():

@@ -29,7 +29,7 @@ from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import LOST
 
 #: The reason of a workload that no node fits.
-NO_NODE: Final = "no node fits; it starts on the first node that does"
+NO_NODE: Final = "no node fits; the workload starts as soon as a node does"
 #: Most nodes without a replica that one answer looks at, and most nodes and reasons that it names.
 _MOST_ASKED: Final = 200
 _MOST_NAMED: Final = 4
@@ -186,7 +186,7 @@ def _refusal(cluster: ClusterState, demand: Demand, node: NodeRecord, usage: Usa
     """Return why a node cannot run a replica now."""
     facts = _facts(cluster, node)
     if facts is None:
-        return NodeRefusal("state", "it is not a member of the cluster")
+        return NodeRefusal("state", "the node is not a member of the cluster")
     return barred(demand, facts) or crowded(demand, facts, usage)
 
 
@@ -206,4 +206,4 @@ def _combined_reason(reasons: list[str]) -> str:
         return ""
     others = "" if len(reasons) == 1 else f", and {len(reasons) - 1} more"
     worst = next((reason for reason in reasons if names_error(reason, LOST)), reasons[0])
-    return f"nodes that fit have no replica yet: {worst}{others}"
+    return f"some eligible nodes have no replica yet: {worst}{others}"

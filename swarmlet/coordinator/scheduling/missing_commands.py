@@ -39,7 +39,9 @@ def elsewhere(
         if record.version == workload.version
     ]
     tries = Counter(record.replica for record in tried)
-    refusal = NodeRefusal("command", f"it has no command {without_marks(workload.spec.command[0])}")
+    refusal = NodeRefusal(
+        "command", f"the command {without_marks(workload.spec.command[0])} was not found on the node"
+    )
     lacking = dict.fromkeys((record.node_uid for record in tried), refusal)
     candidates = Candidates(demand_of(workload.spec), pool, replicas.homes, lacking)
     for number, record in replicas.latest.items():

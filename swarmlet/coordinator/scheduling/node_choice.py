@@ -70,8 +70,10 @@ def without_other_node(cluster: ClusterState, pool: NodePool, workload: Workload
     needed = len(noticed) + workload.wanted - placed
     lacking = sum(candidates.place_best(table=0) is None for _ in range(needed))
     return {
-        record.replica: f"it runs on {cluster.nodes[record.node_uid].name} until another node fits:"
-        f" {candidates.refused.summary()}"
+        record.replica: (
+            f"the replica stays on {cluster.nodes[record.node_uid].name} until another node can run it:"
+            f" {candidates.refused.summary()}"
+        )
         for record in noticed[:lacking]
     }
 

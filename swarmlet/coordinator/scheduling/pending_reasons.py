@@ -34,10 +34,10 @@ from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import Resources
 
-_START = "start {name} again"
+_START = "bring {name} back online"
 _RESTORE = (
-    "; if it is lost, an administrator restores a backup:"
-    "  stratoswarm volume restore FILE --to NODE --replace"
+    "; if the node is lost, an administrator can restore a backup:  stratoswarm volume restore FILE --to"
+    " NODE --replace"
 )
 
 
@@ -87,9 +87,9 @@ def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand
     ):
         return ""
     outer = next((port_spec.publish for port_spec in workload.spec.ports if port_spec.publish), None)
-    hint = "leave --port out" if outer is None else f"-p {outer}:  (in a file  publish: {outer}  alone)"
-    why = f"replica {min(homes.values())} of {workload.spec.name} itself has port {port} there"
-    return f"{hint}  and let the program listen on $SWARM_PORT, which each replica has for itself: {why}"
+    hint = "omit --port" if outer is None else f"use  -p {outer}:  (in a file, only  publish: {outer})"
+    why = f"replica {min(homes.values())} of {workload.spec.name} already uses port {port} on that node"
+    return f"{hint}  and make the program listen on $SWARM_PORT, which is different for each replica: {why}"
 
 
 def _would_fit(demand: Demand, facts: NodeFacts) -> bool:
@@ -124,8 +124,8 @@ def _enabled(facts: NodeFacts, feature: str) -> NodeFacts:
 
 
 _START_ENGINE = (
-    "start Docker or Podman on {name} (Podman: systemctl enable --now podman.socket); if one runs,  swarmlet"
-    " status  there shows why the agent cannot use it"
+    "start Docker or Podman on {name} (Podman: systemctl enable --now podman.socket); if one is already"
+    " running, run  swarmlet status  on that node to see why the agent cannot use it"
 )
 _CURES = (
     _Cure(
@@ -169,7 +169,8 @@ _CURES = (
     _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
     _Cure(
         lambda facts: facts._replace(interruptible=False),
-        f"add a permanent node, or take the risk: stratoswarm nodes label {{name}} {INTERRUPTIBLE}=false",
+        "add a permanent node, or accept the risk of data loss: stratoswarm nodes label {name}"
+        f" {INTERRUPTIBLE}=false",
     ),
 )
 
@@ -192,7 +193,7 @@ def remedy(cluster: ClusterState, demand: Demand, *, in_file: bool = True) -> st
 
 def _by_administrator(cluster: ClusterState, step: str) -> str:
     """Return a step on nodes, which a user who sees only a part of the cluster may not take."""
-    return step if cluster is cluster.whole else f"ask an administrator for this:  {step}"
+    return step if cluster is cluster.whole else f"ask an administrator to do this:  {step}"
 
 
 def _node_remedy(cluster: ClusterState, demand: Demand) -> str:
@@ -220,12 +221,12 @@ def last_resort(cluster: ClusterState, demand: Demand) -> str:
         texts = dict.fromkeys(constraint.text for constraint in demand.constraints)
         return f"change the constraints, which no node meets: {', '.join(texts)}"
     if all(node.state is not NodeState.READY for node in allowed):
-        return f"bring {allowed[0].name} back, or change the constraints that ask for it"
+        return f"bring {allowed[0].name} back online, or change the constraints that require that node"
     lacks = {"a GPU": demand.resources.gpus, "these devices": demand.devices}
-    what = next((name for name, is_wanted in lacks.items() if is_wanted), "what it needs")
+    what = next((name for name, is_wanted in lacks.items() if is_wanted), "the required resources")
     if cluster is not cluster.whole:
-        return f"ask for less, or ask an administrator for a node that has {what}"
-    return f"ask for less, or join a node that has {what}:  stratoswarm cluster create-join-token"
+        return f"request fewer resources, or ask an administrator for a node that has {what}"
+    return f"request fewer resources, or join a node that has {what}:  stratoswarm cluster create-join-token"
 
 
 def _engine_remedy(cluster: ClusterState, demand: Demand) -> str:
@@ -310,7 +311,7 @@ def _machine_remedy(cluster: ClusterState, demand: Demand) -> str:
     for facts, groups in _ready_first(cluster):
         if facts.interruptible is None or facts.unanswered:
             for node in _nodes_meeting(cluster, others, groups):
-                return f"{advice}, or wait until the metadata service of {node.name} answers"
+                return f"{advice}, or wait until the cloud metadata service of {node.name} responds"
     return advice
 
 
@@ -328,9 +329,9 @@ def _size_remedy(cluster: ClusterState, demand: Demand, *, in_file: bool) -> str
     fields = ", ".join(f"{name}: {value}" for name, value in most)
     options = " ".join(f"--{name} {value}" for name, value in most)
     return (
-        f"in the file, ask for at most  {fields}"
+        f"in the file, request at most  {fields}"
         if in_file
-        else f"ask for at most {options} (in a file  {fields})"
+        else f"request at most {options} (in a file:  {fields})"
     )
 
 

@@ -318,7 +318,9 @@ class _Planner:
         homeless = {} if self._is_withheld(workload) else homeless
         limit = _room_for_tasks(workload, replicas)
         if limit is not None and limit < len(homeless):
-            waiting.append(f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} follow")
+            waiting.append(
+                f"{workload.spec.parallel} tasks run at a time; {len(homeless) - limit} more are queued"
+            )
             homeless = {replica: homeless[replica] for replica in sorted(homeless)[:limit]}
         reasons = self._place_either_version(workload, replicas, homeless) if homeless else {}
         waiting += reasons.values()
@@ -511,7 +513,7 @@ class _Planner:
         node = self._node_of(record)
         if step is not Step.MOVE or node is None:
             return reason
-        return f"it waits until {node.name} comes back, which is down ({node.state_reason}); {reason}"
+        return f"waiting for {node.name}, which is down ({node.state_reason}); {reason}"
 
     def _node_of(self, record: AssignmentRecord | None) -> NodeRecord | None:
         return None if record is None else self._cluster.nodes.get(record.node_uid)
@@ -559,4 +561,4 @@ def _combined_reason(reasons: list[str], replicas: int) -> str:
     if not reasons:
         return ""
     reason = Counter(reasons).most_common(1)[0][0]
-    return reason if replicas == 1 else f"{len(reasons)} of {replicas} replicas wait: {reason}"
+    return reason if replicas == 1 else f"{len(reasons)} of {replicas} replicas are waiting: {reason}"

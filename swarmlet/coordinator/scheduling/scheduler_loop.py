@@ -126,7 +126,7 @@ class SchedulerLoop:
                 wait_s, failed = await self._plan_once()
             except Exception:
                 # The coordinator goes on; the plan is retried, ever more rarely.
-                logger.exception("a plan failed")
+                logger.exception("scheduling failed")
                 wait_s, failed = None, True
             planned_s = self._clock.boot()
             failures = failures + 1 if failed else 0
@@ -144,15 +144,15 @@ class SchedulerLoop:
             if self.suspended is not None:
                 continue
             back = tuple(going_back(self._cluster, self._clock.wall_ms()))
-            await self._move("replicas return to nodes that are back online", back)
+            await self._move("moving replicas back to nodes that are online again", back)
             stuck = tuple(stranded(self._cluster, self._clock.wall_ms()))
-            await self._move("replicas leave nodes that cannot start them", stuck)
+            await self._move("moving replicas off nodes that cannot start them", stuck)
             for node_uid in overload_relief.due(self._cluster.ailments, self._clock.boot()):
                 relieved = relief(self._cluster, node_uid)
                 if relieved is not None:
                     strain = strain_of(self._cluster.ailments[node_uid])
                     node = self._cluster.nodes[node_uid].name
-                    await self._move(f"a service leaves {node}: {strain}", (relieved,))
+                    await self._move(f"moving a service off {node}: {strain}", (relieved,))
 
     async def _move(self, message: str, moves: tuple[Move, ...]) -> None:
         if not moves:
@@ -163,7 +163,7 @@ class SchedulerLoop:
         try:
             await self._state_writer.apply(PlanAssignments(at_ms=now_ms, actor=ACTOR, stop=stop, steer=steer))
         except SwarmletError as refusal:
-            logger.warning("replicas stay where they are", extra={"why": refusal.what})
+            logger.warning("failed to move replicas", extra={"why": refusal.what})
 
     async def _sleep(self, seconds: float | None) -> None:
         """Wait for a change, or for ``seconds``; after a timeout mark the workloads left for later dirty."""
@@ -255,11 +255,13 @@ class SchedulerLoop:
                     PlanAssignments(at_ms=self._clock.wall_ms(), actor=ACTOR, place=rest)
                 )
         except SwarmletError as refusal:
-            logger.warning("a plan was refused", extra={"code": refusal.code, "why": refusal.what})
+            logger.warning(
+                "a scheduling plan was rejected", extra={"code": refusal.code, "why": refusal.what}
+            )
             return False
         self._log_placements(decided.place)
         for lost_id in decided.lose:
-            logger.warning("replica given up with its node", extra={"assignment": lost_id})
+            logger.warning("replica marked as lost, because its node is down", extra={"assignment": lost_id})
         return True
 
     def _log_placements(self, places: Sequence[Place]) -> None:
@@ -282,7 +284,7 @@ class SchedulerLoop:
         if before is None and self.suspended is not None:
             logger.error(self.suspended)
         elif before is not None and self.suspended is None:
-            logger.warning("reassignment continues: enough nodes are back or were removed")
+            logger.warning("workloads are being reassigned again: enough nodes are back or were removed")
             self._cluster.mark_pending_dirty()
 
     def _remember(self, placements: Mapping[str, tuple[PlacementView, ...]]) -> None:

@@ -43,9 +43,9 @@ def why_split(cluster: ClusterState, rows: Iterable[WorkloadRecord]) -> str:
         if len(users) > 1:
             (node, first), (other, second), *_ = users.items()
             return (
-                f"{first.own_name} on {node} and {second.own_name} on {other} share a volume, but each has a"
-                " copy of its own. Stop the one whose copy may go, remove that copy (stratoswarm volume ls),"
-                " and deploy again"
+                f"{first.own_name} on {node} and {second.own_name} on {other} should share a volume, but"
+                " each has a separate copy. Stop the workload whose copy you do not need, remove that copy"
+                " (see stratoswarm volume ls), and deploy again"
             )
     return ""
 

@@ -68,7 +68,7 @@ def why_waiting(cluster: ClusterState, workload: WorkloadRecord, replica: int) -
     main = main_of(cluster, workload)
     record = cluster.latest(main.workload_id).get(replica) if main else None
     is_stuck = main is None or main.pending_reason or (record and record.state in ENDED_ITSELF)
-    return f"it waits for {workload.spec.sidecar_of}, whose sidecar it is" if is_stuck else ""
+    return f"this sidecar is waiting for its main workload {workload.spec.sidecar_of}" if is_stuck else ""
 
 
 def follows_update(cluster: ClusterState, workload: WorkloadRecord) -> bool:

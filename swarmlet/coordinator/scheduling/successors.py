@@ -213,7 +213,7 @@ class _Room:
         """Return why a node would refuse the new copy, or another ``demand``, once ``record`` has ended."""
         member = self._pool.find(node.node_uid)
         if member is None:
-            return NodeRefusal("state", "it is not a member of the cluster")
+            return NodeRefusal("state", "the node is not a member of the cluster")
         usage = self._successors.usage_without(record, node.node_uid)
         return refuse(demand or self._demand, node, member[1].facts, usage)
 
@@ -247,7 +247,7 @@ class _Room:
         self._successors.fetch.append(key)
         news, name = self._successors.context.images.get(key), self._cluster.nodes[node_uid].name
         if news is None or not news.is_over:
-            return Successor(node_uid, Obstacle.IMAGE, f"{name} fetches the image {workload.spec.image}")
+            return Successor(node_uid, Obstacle.IMAGE, f"{name} is pulling the image {workload.spec.image}")
         if news.may_pass:
             return Successor(node_uid, Obstacle.TROUBLE, f"{name}: {news.failure}")
         return Successor(node_uid, reason=news.failure, fails=bool(news.failure))

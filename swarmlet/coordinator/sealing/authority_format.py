@@ -45,7 +45,7 @@ def checked(kek: bytes) -> bytes:
         SealError: The key is empty, all zero, or of the wrong length.
     """
     if len(kek) != KEK_BYTES or not any(kek):
-        raise SealError("the sealing key is empty or of the wrong length")
+        raise SealError("the encryption key is empty or has the wrong length")
     return kek
 
 
@@ -63,5 +63,5 @@ def armoured(text: str) -> bytes:
     _, begin, rest = text.partition(BEGIN)
     body, end, _ = rest.partition(END)
     if not begin or not end:
-        raise ValueError("there is no sealed key in it")
+        raise ValueError("the file contains no encrypted key")
     return base64.b64decode(body.strip(), validate=True)

@@ -77,11 +77,11 @@ class DataKeys:
         """
         cipher = self._ciphers.get(closed[len(_VERSION) : len(_VERSION) + _ID])
         if cipher is None or not closed.startswith(_VERSION):
-            raise SealError("another key closed it")
+            raise SealError("the value was encrypted with a different key")
         try:
             return cipher.decrypt(closed[_HEAD - _NONCE : _HEAD], closed[_HEAD:], _bound(about))
         except (InvalidTag, ValueError) as failure:
-            raise SealError("it was changed, or belongs elsewhere") from failure
+            raise SealError("the value was modified, or belongs to another record") from failure
 
     def mark(self, data: bytes) -> str:
         """Return a keyed digest of ``data``, which reveals nothing about the data without the key."""
@@ -121,7 +121,7 @@ class DataKeys:
         try:
             keys = AESGCM(checked(kek)).decrypt(closed[:_NONCE], closed[_NONCE:], _FILE)
         except InvalidTag as failure:
-            raise SealError("the keys of the data do not open") from failure
+            raise SealError("the data encryption keys cannot be decrypted") from failure
         return cls([keys[start : start + _KEY] for start in range(0, len(keys), _KEY)], random)
 
 

@@ -64,7 +64,7 @@ class Housekeeping:
                 await self.once()
                 await self.sweep()
             except SwarmletError as failure:
-                logger.warning("old data was not deleted", extra={"code": failure.code, "why": failure.what})
+                logger.warning("failed to delete old data", extra={"code": failure.code, "why": failure.what})
             await asyncio.sleep(EVERY_S)
 
     async def count(self) -> None:
@@ -91,7 +91,7 @@ class Housekeeping:
             self._content.sweep, self._cluster.content() | images | agents | earlier
         )
         if deleted_count:
-            logger.info("deleted files that nothing needs", extra={"files": deleted_count})
+            logger.info("deleted unused files", extra={"files": deleted_count})
 
     async def once(self) -> None:
         """Delete all old data once; do nothing while the clock is in doubt.

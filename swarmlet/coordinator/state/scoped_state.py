@@ -30,12 +30,12 @@ from swarmlet.model.volumes import Kept, Key
 from swarmlet.model.workload import WorkloadSpec
 
 #: Reason of each waiting workload, until an explanation is requested.
-_GENERIC_REASON: Final = "no node has taken it yet"
+_GENERIC_REASON: Final = "not assigned to a node yet"
 #: Replaces the reason of an update that waits.
 _GENERIC_WHY: Final = {
-    Obstacle.IMAGE: "a node fetches its image",
-    Obstacle.TROUBLE: "a node cannot run it at present",
-    Obstacle.NO_FIT: "no node takes it",
+    Obstacle.IMAGE: "a node is pulling the image",
+    Obstacle.TROUBLE: "a node cannot run the workload at the moment",
+    Obstacle.NO_FIT: "no node can run the workload",
     Obstacle.AWAY: "replicas are on nodes that are down",
 }
 #: The part of an update's reason that names the node of a failed replica.

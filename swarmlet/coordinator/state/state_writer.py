@@ -152,4 +152,6 @@ class StateWriter:
                 listener(change.command, change.result)
             except Exception:
                 # The change is on disk, so the cluster state and the other listeners must still get it.
-                logger.exception("a listener failed", extra={"command": type(change.command).__name__})
+                logger.exception(
+                    "an internal state listener failed", extra={"command": type(change.command).__name__}
+                )

@@ -225,13 +225,13 @@ def _of_replicas(
             and node is not None
             and not record.reason
         ):
-            return Why(f"replica {record.replica} waits until {node.name} can write its disk again")
+            return Why(f"replica {record.replica} is waiting until {node.name} can write to its disk again")
     if told := next((record for record in current if record.reason), None):
         return Why(told.reason, cause_of(told))
     if unhealthy := next((record for record in current if _is_unhealthy(workload, record)), None):
         return Why(f"replica {unhealthy.replica} has not passed its health check yet")
     waits = workload.rollout.why and workload.rollout.active and not workload.stopping
-    return Why(f"version {workload.version} waits: {workload.rollout.why}" if waits else "")
+    return Why(f"version {workload.version} is waiting: {workload.rollout.why}" if waits else "")
 
 
 def _on_nodes_away(current: Iterable[AssignmentRecord], nodes: Mapping[str, NodeRecord]) -> str:

@@ -149,9 +149,9 @@ def verify(
         last = Head(record.seq, record.hash)
     newest = max([head.seq, *attested])
     if newest > last.seq:
-        return _broken(last.seq + 1, f"is missing; the chain went on to record {newest}")
+        return _broken(last.seq + 1, f"is missing; the log previously went up to record {newest}")
     if head != last:
-        return _broken(head.seq + 1, "was not written by the store")
+        return _broken(head.seq + 1, "was not written by the coordinator")
     return AuditVerdict(last.seq)
 
 
@@ -161,7 +161,7 @@ def _problem_of(
     """Return the problem of ``record`` as the successor of ``last``, or ``None``."""
     seq = last.seq + 1
     if record.seq != seq:
-        return _broken(seq, f"is missing; record {record.seq} stands in its place")
+        return _broken(seq, f"is missing; record {record.seq} is in its place")
     if record.payload is None and record.audited:
         return _broken(seq, "has lost its content")
     if record.payload is not None and not _is_digest(record.digest, record.payload, as_written):
@@ -170,7 +170,7 @@ def _problem_of(
         return _broken(seq, "was edited")
     if record.previous != last.hash:
         # The record itself is intact, so the one before it was rewritten.
-        return _broken(max(last.seq, 1), f"is not the one that record {seq} was written after")
+        return _broken(max(last.seq, 1), f"does not match the hash stored in record {seq}")
     return None
 
 

@@ -66,8 +66,7 @@ def far_away(path: Path) -> tuple[Note, ...]:
     if mount is None or not mount.is_far:
         return ()
     why = (
-        "the cluster's database is safe on a disk of this machine alone, and is damaged when another machine"
-        " opens it there"
+        "the cluster's database is safe only on a local disk, and gets corrupted if another machine opens it"
     )
     return (Note(f"start:{path.parent} is on {mount}", f"{path.parent} is on {mount}", why),)
 
@@ -197,7 +196,7 @@ def _inspect(path: Path) -> None:
         version = int(db.execute("PRAGMA user_version").fetchone()[0])
         is_cluster_database = db.execute("PRAGMA application_id").fetchone()[0] == schema.APPLICATION_ID
         if not is_cluster_database or version < 1:
-            raise error(Code.STORE_DAMAGED, path=str(path), detail="it is not a cluster database")
+            raise error(Code.STORE_DAMAGED, path=str(path), detail="the file is not a cluster database")
         if version > schema.VERSION:
             raise error(Code.STORE_NEWER, path=str(path), theirs=str(version), ours=str(schema.VERSION))
         problem = _quick_check(db, path)

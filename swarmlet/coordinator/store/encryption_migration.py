@@ -33,8 +33,9 @@ logger = logging.getLogger("swarmlet.coordinator.store.unsealed")
 #: Largest database that is rewritten at a start: on an SD card a larger one would take minutes.
 MOST_BYTES: Final = 128 * 1024 * 1024
 _LEFT: Final = (
-    "environments of workloads are sealed now, but unused pages of the database may still hold earlier ones:"
-    " they are wiped at a start with room for twice its size, or by a backup that is restored"
+    "environment variables of workloads are now encrypted, but unused database pages may still hold old"
+    " unencrypted values; to wipe them, restart the coordinator with free disk space of twice the database's"
+    " size, or restore a backup"
 )
 #: Number in ``unsealed`` while unused pages may have old content.
 _WIPE_PENDING: Final = 0
@@ -57,7 +58,7 @@ def open_sealed(path: Path, keys: DataKeys, most_bytes: int | None = MOST_BYTES)
             try:
                 clean = seal_old(db, keys, path, most_bytes)
             except SealError as failure:
-                detail = f"it does not open what the database holds: {failure}"
+                detail = f"the key cannot decrypt the data in the database: {failure}"
                 raise error(
                     Code.KEY_DAMAGED, path=str(path.parent / coordinator_paths.DATA_KEYS), detail=detail
                 ) from failure

@@ -30,7 +30,9 @@ def put(db: sqlite3.Connection, command: SetReceiver, effects: Effects) -> None:
     """Add a receiver, or replace the one of its name."""
     (others,) = db.execute("SELECT count(*) FROM receiver WHERE name <> ?", (command.name,)).fetchone()
     if others >= MOST_RECEIVERS:
-        raise invalid_request(f"a cluster has at most {MOST_RECEIVERS} receivers", "stratoswarm notify ls")
+        raise invalid_request(
+            f"a cluster can have at most {MOST_RECEIVERS} receivers", "stratoswarm notify ls"
+        )
     values = Receiver(command.name, command.service, command.value, command.at_ms, command.actor)
     db.execute("INSERT OR REPLACE INTO receiver VALUES (?, ?, ?, ?, ?)", values)
     effects.touch()

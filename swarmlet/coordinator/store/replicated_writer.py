@@ -393,7 +393,12 @@ def works_of(entry: bytes) -> list[Work]:
     if not entry:
         return []  # the empty entry of a new leader
     if entry[:1] != FORMAT:
-        raise error(Code.STORE_NEWER, path="the group's log", theirs=str(entry[0]), ours=str(FORMAT[0]))
+        raise error(
+            Code.STORE_NEWER,
+            path="the coordinators' replicated log",
+            theirs=str(entry[0]),
+            ours=str(FORMAT[0]),
+        )
     return [_work(bytes(payload)) for payload in _payloads.decode(entry[1:])]
 
 

@@ -63,16 +63,16 @@ class Reserve:
             if failure.errno not in _NO_ROOM:
                 # The database may still work, so continue without a reserve. A full disk then stops all
                 # writes.
-                logger.warning("no reserve can be kept on the disk", extra={"why": failure.strerror})
+                logger.warning("failed to reserve emergency disk space", extra={"why": failure.strerror})
                 self._size = 0
             self._was_full = True
             with contextlib.suppress(OSError):
                 os.truncate(self._path, self.held)
             return self.whole
         self.held = self._size
-        logger.info("the reserve on the disk is whole", extra={"bytes": self._size})
+        logger.info("the emergency disk space is fully reserved", extra={"bytes": self._size})
         if self._was_full:
-            logger.warning("the disk has room again")
+            logger.warning("the disk has free space again")
         self._was_full = False
         return True
 
@@ -81,7 +81,7 @@ class Reserve:
         if self.held <= 0:
             return False
         if self.whole:
-            logger.error("the disk is full: only what must be is recorded, from the reserve")
+            logger.error("the disk is full: only essential changes are recorded, using reserved space")
         self.held, self._was_full = max(0, self.held - _STEP), True
         with contextlib.suppress(OSError):
             os.truncate(self._path, self.held)

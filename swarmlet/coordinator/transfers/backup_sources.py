@@ -47,7 +47,7 @@ from swarmlet.transfer.threads import in_thread
 
 #: The pieces of an upload that are stored at once, and the most of a summary.
 _AT_ONCE, _MOST_SUMMARY = 32, 4 * MOST_TEXT // CHUNK
-CHECKS: Final = "checks the backup"
+CHECKS: Final = "verifying the backup"
 
 
 class BackupSource(NamedTuple):
@@ -151,7 +151,7 @@ def _decoded(data: bytes, lender: NodeRecord) -> Summary:
         summary = msgspec.msgpack.decode(data, type=Summary)
         if BACKUP_NAME.fullmatch(summary.file) and all(map(is_digest, summary.uploads)):
             return summary
-    raise error(Code.NODE_UNREACHABLE, node=lender.name, detail="its answer is damaged")
+    raise error(Code.NODE_UNREACHABLE, node=lender.name, detail="the node sent an invalid response")
 
 
 async def in_file(file: IO[bytes], name: str, job: Job) -> BackupSource:
@@ -202,10 +202,10 @@ async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> Async
         except SwarmletError as failure:
             if failure.code != Code.NO_ROOM_FOR_COPY:
                 raise
-            detail = f"the coordinator has no room for the backup: {failure.fields['detail']}"
+            detail = f"the coordinator has no disk space for the backup: {failure.fields['detail']}"
             raise invalid_request(
                 detail,
-                "update the agent that shares the folder, so that the restore needs no space on the"
+                "update the agent that shares the host folder, so that the restore needs no space on the"
                 " coordinator",
             ) from None
         finally:

@@ -38,10 +38,12 @@ class BackupUpload:
         try:
             if size + SPARE > (free := shutil.disk_usage(self._directory).free):
                 detail = (
-                    f"the backup has {amount(size)}, and the coordinator's disk has room for {amount(free)}"
+                    f"the backup's size is {amount(size)}, and the coordinator's disk has only"
+                    f" {amount(free)} free"
                 )
                 raise invalid_request(
-                    detail, "stratoswarm volume restore FILE  needs no space on the coordinator"
+                    detail,
+                    "to restore without using the coordinator's disk, run  stratoswarm volume restore FILE",
                 )
             self._file = tempfile.TemporaryFile(dir=self._directory, buffering=0)  # noqa: SIM115 - until drop
         except OSError as failure:
@@ -59,7 +61,7 @@ class BackupUpload:
             or name != self._name
             or (whole and os.fstat(self._file.fileno()).st_size != self._size)
         ):
-            raise invalid_request(f"the coordinator does not have all of {name[:100]}", "upload it again")
+            raise invalid_request(f"the upload of {name[:100]} is incomplete", "upload the backup again")
         self._used_s = self._clock.boot()
         return os.fdopen(os.dup(self._file.fileno()), "r+b", buffering=0)
 

@@ -44,7 +44,7 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     if node.node_uid not in cluster.features:
         return f"{node.name} has not connected since the coordinator started"
     if TRANSFERS not in cluster.features[node.node_uid]:
-        return f"the agent on {node.name} is too old to copy volumes: update swarmlet there"
+        return f"the agent on {node.name} is too old to copy volumes: update swarmlet on that node"
     return ""
 
 
@@ -75,8 +75,8 @@ def backup_warnings(cluster: ClusterState, application: Application, *others: No
     }
     if left_out:
         warnings.append(
-            f"the backup leaves out {few(sorted(left_out), 10)}: it has only the volumes of the replicas that"
-            f" {application.name} has now; deploy the others to include theirs"
+            f"the backup does not include {few(sorted(left_out), 10)}: it covers only the volumes of the"
+            f" current replicas of {application.name}; deploy the missing replicas to include their volumes"
         )
     if idle := without_command(cluster, application):
         warnings.append(f"the backup command of {few(idle, 5)} is skipped: it needs a running replica")
@@ -115,11 +115,17 @@ def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecor
     for row, number in replicas:
         for volume in row.spec.volumes:
             if volume.of and key_of(row.spec, number, volume)[:2] not in copied:
-                return f"{volume.name} belongs to {volume.of}, which is stopped or has no replica: deploy it"
+                return (
+                    f"{volume.name} belongs to {volume.of}, which is stopped or has no replica: deploy that"
+                    " workload"
+                )
     loss = next(filter(None, (loss_of(cluster, row, number) for row, number in replicas)), None)
     if loss is None:
         return ""
-    return f"{loss.volume.workload}/{loss.volume.name} is not on {cluster.called(loss.node_uid)} any more"
+    return (
+        f"the volume {loss.volume.workload}/{loss.volume.name} is no longer on"
+        f" {cluster.called(loss.node_uid)}"
+    )
 
 
 def senders(steps: Steps, application: Application) -> dict[str, Open]:
@@ -133,8 +139,8 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
 
     cluster = steps.cluster
     if application.name == OFFSITE_APP:
-        detail = f"{application.name} has only a cache, and passwords that must be in no backup"
-        raise invalid_request(detail, "keep its recovery sheet instead")
+        detail = f"{application.name} has only a cache, and passwords that must not be stored in a backup"
+        raise invalid_request(detail, "keep the recovery sheet of the off-site copies instead")
     if reason := why_incomplete(
         cluster, ((row, number) for row in application.workloads for number in row.numbers)
     ):
@@ -150,7 +156,7 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
             raise error(
                 Code.NODE_UNREACHABLE,
                 node=node.name,
-                detail="it is offline, so its volumes cannot be backed up",
+                detail="the node is offline, so its volumes cannot be backed up",
             )
         if reason := why_unreachable(cluster, node):
             raise error(Code.TRANSFER_FAILED, detail=reason)
@@ -205,8 +211,8 @@ def _not_lent(folder: str, name: str) -> tuple[str, str]:
     """Return that no node lends a folder, or not the one with this ``name``, and how to lend it."""
     who = f"{name} does not share" if name else "no node shares"
     return (
-        f"{who} a folder named {folder}",
-        f"on the node that is to keep the backups, run  swarmlet share {folder}=/PATH",
+        f"{who} a host folder named {folder}",
+        f"on the node that should store the backups, run  swarmlet share {folder}=/PATH",
     )
 
 
@@ -219,7 +225,7 @@ def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | Non
             detail, hint = _not_lent(folder, name)
             warnings.append(f"{detail}, so the scheduled backups will fail: {hint}")
         elif len(lenders) > 1:
-            hint = f"write  node: {lenders[0]}  beside the folder"
+            hint = f"add  node: {lenders[0]}  next to the folder in the backup settings"
             warnings.append(
                 f"{few(lenders, 5)} all share {folder}, so the scheduled backups will fail: {hint}"
             )
@@ -241,7 +247,9 @@ def lender_of(
     if len(lenders) > 1:
         names = few(sorted(node.name for node in lenders), 5)
         best = min(lenders, key=lambda node: node.state is not NodeState.READY)
-        raise invalid_request(f"{names} all share {request.folder}", f"name one:  --node {best.name}")
+        raise invalid_request(
+            f"{names} all share {request.folder}", f"choose one node, for example with  --node {best.name}"
+        )
     if reason := why_unreachable(cluster, lenders[0]):
         raise error(Code.TRANSFER_FAILED, detail=reason)
     return lenders[0]

@@ -40,8 +40,8 @@ async def reserve_folder(steps: Steps, application: str, folder: str) -> None:
     """
     if reader := limited_reader(steps.cluster, folder):
         name, user = shown_name(steps.cluster, reader[0].spec), reader[1]
-        detail = f"{user}, a restricted user, could read backups in {folder} through {name}"
-        raise invalid_request(detail, f"choose another folder, or  stratoswarm stop {name}")
+        detail = f"the restricted user {user} could read the backups in {folder} through the workload {name}"
+        raise invalid_request(detail, f"choose another host folder, or run  stratoswarm stop {name}")
     if folder not in await steps.store.read(backup_records.folders):
         await steps.state_writer.apply(
             EnterReplica(

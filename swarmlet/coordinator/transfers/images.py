@@ -96,7 +96,7 @@ async def _bring_same(
     is_same = by_tag.identity == ran.identity or set(by_tag.digests) & set(ran.digests)
     if by_tag.failure is None and (is_same or ran.failure is not None):
         return ""
-    detail = "that name refers to a different image there"
+    detail = "on that node, the name refers to a different image"
     for digest in ran.digests if spec.pull != "never" else ():
         pinned = replace(spec, pulled=Pulled(digest))
         failure = (await fetch_image(steps.members, target.node_uid, pinned)).failure

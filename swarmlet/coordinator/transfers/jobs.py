@@ -84,7 +84,7 @@ class Jobs:
         names = frozenset(workloads)
         for job in self._jobs.values():
             if not job.view.ended and job.workloads & names:
-                raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is under way: {job.view.stage}")
+                raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is in progress: {job.view.stage}")
 
     def extend(self, job: Job, workloads: Iterable[str]) -> None:
         """Let a job copy the volumes of further workloads, or raise as :meth:`refuse_busy`."""
@@ -123,7 +123,9 @@ class Jobs:
             SwarmletError: ``SWL-608``: there is no such job, or it cannot be cancelled now.
         """
         if (job := self._jobs.get(job_id)) is None:
-            raise invalid_request(f"there is no transfer {job_id[:40]!r}", "GET /v1/transfers  lists them")
+            raise invalid_request(
+                f"there is no transfer {job_id[:40]!r}", "to list the transfers, send  GET /v1/transfers"
+            )
         if not (job.view.ended or job.is_cancelled):
             if not job.view.can_cancel:
                 detail = f"{job.view.name} cannot be cancelled now: {job.view.stage}"

@@ -112,25 +112,25 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
     specs = [row.spec for row, _ in unit.members]
     if wanted is None:
         target = choose_node(cluster, pool, specs, [f"name!={unit.source.name}"])
-        reason = f"no other node can take {unit.name}: {target}"
+        reason = f"no other node can run {unit.name}: {target}"
     else:
         demand = total_of((spec, 1) for spec in specs)
         refusal = Candidates(demand, pool, {}).refusal(wanted.node_uid)
         target = wanted if refusal is None else ""
-        reason = f"{wanted.name} cannot take {unit.name}: {refusal and refusal.reason}"
+        reason = f"{wanted.name} cannot run {unit.name}: {refusal and refusal.reason}"
         if wanted.availability is not Availability.ACTIVE:
-            reason += f"; first  stratoswarm nodes uncordon {wanted.name}"
+            reason += f"; first run  stratoswarm nodes uncordon {wanted.name}"
         elif unmet(demand.constraints, wanted):
-            reason += "; change its constraints and deploy it again"
+            reason += "; change the workload's constraints and deploy it again"
     if fixed := why_not_copied(specs):
         target, reason = (
             "",
-            f"{fixed};  stratoswarm stop --app {specs[0].app}  and deploy it without --in-place",
+            f"{fixed}; run  stratoswarm stop --app {specs[0].app}  and deploy the app without --in-place",
         )
     if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
         return target
-    volumes = few(_volume_names(unit), 5) or f"what {unit.name} has"
-    hint = f"it moves with its data once this is fixed: {reason}"
+    volumes = few(_volume_names(unit), 5) or f"the data of {unit.name}"
+    hint = f"to move the workload with its data, first fix this: {reason}"
     if unit.source.state is NodeState.DOWN:
         hint = f"{unit.source.name} is down: {start_or_recover(unit.source.name)}"
     raise error(Code.VOLUME_LEFT_BEHIND, node=unit.source.name, volumes=volumes, hint=hint)
@@ -138,12 +138,18 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
 
 def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     if changing := next((row for row, _ in unit.members if row.changing), None):
-        return f"an update of {shown_name(cluster, changing.spec)} is under way:  stratoswarm update status"
+        return (
+            f"an update of {shown_name(cluster, changing.spec)} is in progress; to follow it, run"
+            "  stratoswarm update status"
+        )
     apps, names = {row.spec.app for row, _ in unit.members} - {""}, {row.spec.name for row, _ in unit.members}
     for record in cluster.live_on(unit.source.node_uid):
         spec = cluster.workloads[record.workload_id].spec
         if spec.one_off and (spec.one_off.app in apps or spec.one_off.of in names):
-            return f"a command still uses its volumes; wait until it exits, or  stratoswarm stop {spec.name}"
+            return (
+                "a one-off command is still using the volumes; wait until it exits, or run  stratoswarm stop"
+                f" {spec.name}"
+            )
     if reason := why_split(cluster, {row.workload_id: row for row, _ in unit.members}.values()):
         return reason
     # Before any advice to remove earlier data: it may be the only copy that is left.
@@ -151,7 +157,10 @@ def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
         return reason
     # A copy that was never used is what an interrupted move left.
     if any(volume.used_ms for volume in volumes_on(target, unit.owners)):
-        return f"{target.name} has earlier data of it, which the move would destroy:  {removal(unit, target)}"
+        return (
+            f"{target.name} has an older copy of the data, which the move would overwrite; to delete that"
+            f" copy, run  {removal(unit, target)}"
+        )
     return why_unreachable(cluster, target)
 
 

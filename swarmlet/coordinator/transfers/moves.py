@@ -87,10 +87,14 @@ class Move:
             self._job.report(f"{name} is moving back to {source.name}: {reason}")
             await self._exchange(target, source)
         except SwarmletError as failure:
-            state = f"it stays on {target.name} and cannot go back ({failure.what})"
-            raise self._failed(reason, f"{state}; {source.name} has its earlier data") from failure
+            state = f"it stays on {target.name} and cannot move back ({failure.what})"
+            raise self._failed(
+                reason, f"{state}; {source.name} still has the data from before the move"
+            ) from failure
         await self._remove_original(target)
-        raise self._failed(reason, f"it went back to {source.name}, with all that it wrote meanwhile")
+        raise self._failed(
+            reason, f"it moved back to {source.name}, with all the data that it wrote in the meantime"
+        )
 
     def _volumes_on(self, node: NodeRecord) -> list[Kept]:
         return volumes_on(self._cluster.nodes[node.node_uid], self._unit.owners)
@@ -105,11 +109,11 @@ class Move:
         unit, target = self._unit, self._target
         rows = {row.workload_id: row for row, _ in unit.members if row.spec.kind.needs_engine}
         if rows:
-            self._job.report(f"{target.name} fetches the images of {unit.name}")
+            self._job.report(f"pulling the images of {unit.name} on {target.name}")
         digests = await bring_images(self._steps, rows.values(), self._source, target)
         size = sum(volume.size for volume in self._volumes_on(self._source))
-        about = f" (some {amount(size)})" if size else ""
-        self._job.report(f"the data of {unit.name}{about} is copied to {target.name} while it runs")
+        about = f" (about {amount(size)})" if size else ""
+        self._job.report(f"copying the data of {unit.name}{about} to {target.name} while it keeps running")
         await self._copy(self._source, target, Passes.AHEAD, _RUNNING_S)
         first, number = unit.members[0]
         current = self._cluster.workloads.get(first.workload_id)
@@ -119,12 +123,12 @@ class Move:
             unit.source.node_uid,
         )
         if now is None or not is_same or any(row.changing for row, _ in now.members):
-            raise error(Code.TRANSFER_FAILED, detail=f"{unit.name} was changed meanwhile")
+            raise error(Code.TRANSFER_FAILED, detail=f"{unit.name} was changed during the move")
         await pin_images(self._steps, digests)
         for row in map(rows.__getitem__, digests):
             self._job.warn(
-                f"{row.spec.own_name} keeps the image that it ran, though {row.spec.image} names a different"
-                " image now;  deploy --pull  updates it"
+                f"{row.spec.own_name} keeps its current image, although {row.spec.image} now refers to a"
+                " different image; to update it, use  deploy --pull"
             )
 
     async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:
@@ -137,7 +141,7 @@ class Move:
         """Stop the replicas, copy their volumes, and let them begin on ``target``."""
         steps, unit = self._steps, self._unit
         is_back = target is self._source
-        async with steps.holding(unit.replicas, f"its data moves to {target.name}"):
+        async with steps.holding(unit.replicas, f"its data is being moved to {target.name}"):
             if not is_back:
                 self._job.report(f"{unit.name} has stopped; copying the data that changed meanwhile")
             await steps.send_to(dict.fromkeys(self._followers(), source.node_uid))
@@ -147,7 +151,9 @@ class Move:
                     target.node_uid, InstallTarget(self._transfer, VOLUMES, unit.owners, exact=True)
                 )
                 if any(map(is_live, steps.records(unit.replicas))):
-                    raise error(Code.TRANSFER_FAILED, detail=f"{unit.name} may still run on {source.name}")
+                    raise error(
+                        Code.TRANSFER_FAILED, detail=f"{unit.name} may still be running on {source.name}"
+                    )
                 await steps.repeat_awaited(row.workload_id for row, _ in unit.members)
             except SwarmletError:
                 if not is_back:
@@ -204,7 +210,7 @@ class Move:
     def _silence(self) -> str:
         """Return that the target does not answer; empty while it does."""
         node = self._cluster.nodes.get(self._target.node_uid)
-        return "" if node and node.state is NodeState.READY else f"{self._target.name} does not answer"
+        return "" if node and node.state is NodeState.READY else f"{self._target.name} does not respond"
 
     def _while_silent(self) -> str:
         """Return where the data is while the target does not answer, and the way back to the earlier data."""
@@ -212,8 +218,8 @@ class Move:
         is_together = any(row.spec.together for row, _ in self._unit.members)
         way_back = f"nodes rm {self._target.name}" if is_together else f"migrate {name} --to {source}"
         return (
-            f"{name} starts there when it is back; if it is gone permanently, {source} continues with its"
-            f" earlier data after  stratoswarm {way_back} --leave-volumes"
+            f"{name} starts on that node when the node is back; if the node is gone permanently, continue on"
+            f" {source} with the data from before the move:  stratoswarm {way_back} --leave-volumes"
         )
 
     def _refuse_if_elsewhere(self, epochs: Mapping[Replica, int]) -> None:
@@ -221,8 +227,10 @@ class Move:
         for record in self._steps.records(epochs):
             is_new = record.epoch != epochs[record.workload_id, record.replica]
             if is_new and record.node_uid != self._target.node_uid:
-                reason = f"it was sent to {self._cluster.called(record.node_uid)} meanwhile"
-                raise self._failed(reason, "no volume was removed:  stratoswarm volume ls")
+                reason = f"it was reassigned to {self._cluster.called(record.node_uid)} during the move"
+                raise self._failed(
+                    reason, "no volume was removed; to list the volumes, run  stratoswarm volume ls"
+                )
 
     async def _why_unconfirmed(self) -> str:
         """Ask the target for its volumes: a node that has just died still counts as ready for a while."""
@@ -240,7 +248,9 @@ class Move:
             if row is None or row.stopping or record.replica not in row.numbers:
                 continue
             if record.epoch == epochs[record.workload_id, record.replica]:
-                troubles.append((f"{row.spec.own_name} does not begin there: {row.pending_reason}", is_late))
+                troubles.append(
+                    (f"{row.spec.own_name} does not start on that node: {row.pending_reason}", is_late)
+                )
             elif not self._is_well(record):
                 has_failed = record.state is AssignmentState.FAILED or record.restarts >= MOST_RESTARTS
                 troubles.append(
@@ -253,7 +263,7 @@ class Move:
         inexact = filter(None, (why_inexact(self._cluster, one) for one in (self._source, self._target)))
         if reason := next(inexact, ""):
             commands = removal(self._unit, self._cluster.nodes[node.node_uid])
-            self._job.warn(f"{reason}. So {node.name} keeps the original until:  {commands}")
+            self._job.warn(f"{reason}. The original data stays on {node.name} until you run:  {commands}")
         else:
             await self._remove_volumes(node)
 

@@ -108,9 +108,9 @@ def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms
     if not oldest.verified:
         return age
     if oldest.verified.node_uid == node.node_uid:
-        return f"{age}, but on {node.name} too"
+        return f"{age}, but also stored on {node.name}"
     state = backup_node_state(cluster, oldest)
     if state is None or state in HEARD_OF:
         return f"{age}, verified"
     how = "was removed" if state in PAST else f"is {state.in_words}"
-    return f"{age}, but on {cluster.called(oldest.verified.node_uid)}, which {how}"
+    return f"{age}, but stored on {cluster.called(oldest.verified.node_uid)}, which {how}"

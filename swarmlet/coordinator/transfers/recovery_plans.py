@@ -30,9 +30,9 @@ def why_left(app: AppOnNode, *, is_named: bool) -> str:
     """Return why an application is not recovered whatever backups it has; empty if it is."""
     name = app.application.name
     if name in OWN_APPS:
-        return f"it moves by  {OWN_APPS[name]}"
+        return f"to move this app, run  {OWN_APPS[name]}"
     if app.is_stopped and not is_named:
-        return f"it is stopped; to restore and start it, add  --app {name}"
+        return f"the app is stopped; to restore and start it, add  --app {name}"
     return why_not_copied(app.specs)
 
 
@@ -43,7 +43,7 @@ def why_unusable(app: AppOnNode, summary: Summary) -> str:
         SwarmletError: Its description cannot be read.
     """
     if summary.manifest.name != app.application.name:
-        return f"{summary.file} has another app"
+        return f"{summary.file} is a backup of another app"
     lacking = app.volumes.keys() - {tree.name for tree in read_description(summary).volumes}
     return f"{summary.file} lacks {few(sorted(map(short_name, lacking)), 3)}" if lacking else ""
 
@@ -52,20 +52,22 @@ def why_no_backup(cluster: ClusterState, app: AppOnNode) -> str:
     """Return what is known about the backups of an application for which none was found."""
     last = max(app.volumes.values(), key=lambda volume: volume.backed_up_ms)
     if not last.backed_up_ms:
-        return "it has no backup, and stays down"
+        return "the app has no backup, and stays down"
     place = (
         last.verified
         and last.verified.folder
         and f"{last.verified.folder} on {cluster.called(last.verified.node_uid)}"
     )
     where = (
-        f"no usable backup was found; its last one went to {place}"
+        f"no usable backup was found; the app's last backup was written to {place}"
         if place
-        else "no folder has a usable backup"
+        else "no host folder has a usable backup"
     )
     if any(not cluster.workloads[item].stopping for item in cluster.names.of_app(OFFSITE_APP)):
-        where += "; to fetch the off-site copy into a folder of another node:  stratoswarm offsite on URL"
-    return f"{where}; with a file:  stratoswarm volume restore FILE --to NODE --replace"
+        where += (
+            "; to fetch the off-site copy into a host folder on another node:  stratoswarm offsite on URL"
+        )
+    return f"{where}; to restore from a file:  stratoswarm volume restore FILE --to NODE --replace"
 
 
 def _moving(app: AppOnNode, lost: NodeRecord) -> dict[tuple[str, int], WorkloadSpec]:
@@ -91,7 +93,7 @@ def target_for(
     else:
         free = (replace(spec, constraints=without_pins(spec.constraints)) for spec in moving.values())
         found = choose_node(cluster, pool, free, [f"id=={wanted.node_uid}"])
-    return f"no node can take it: {found}" if isinstance(found, str) else found
+    return f"no node can run the app: {found}" if isinstance(found, str) else found
 
 
 def pins_for(app: AppOnNode, lost: NodeRecord, target: NodeRecord) -> dict[str, NodeRecord]:
@@ -123,8 +125,8 @@ def extent(
         )
         return (), tuple(f"{one.name} rolls back to the image {one.image}" for one in earlier)
     note = (
-        f"{few(staying, 3)} is newer than the restored data, and stays; to restore all afterwards:"
-        f"  stratoswarm volume restore {summary.file} --folder {folder} --replace"
+        f"{few(staying, 3)} is newer than the restored data, and is kept; to restore the whole app"
+        f" afterwards:  stratoswarm volume restore {summary.file} --folder {folder} --replace"
     )
     return tuple(tree.partition("/")[2] for tree in app.volumes), (note,) if staying else ()
 
@@ -135,10 +137,10 @@ def outcome(lost: NodeRecord, views: Sequence[RecoveryView]) -> str:
         RecoveryState.PLANNED: "can recover",
         RecoveryState.RECOVERED: "recovered",
         RecoveryState.FAILED: "failed to recover",
-        RecoveryState.SKIPPED: "left out",
+        RecoveryState.SKIPPED: "skipped",
     }
     names = {word: [view.app for view in views if view.state is state] for state, word in words.items()}
     return (
         "; ".join(f"{word} {few(apps, 5)}" for word, apps in names.items() if apps)
-        or f"no app waits for {lost.name}"
+        or f"no app is waiting for {lost.name}"
     )

@@ -172,7 +172,7 @@ def refuse_parting(
         for key, name in staying.items():
             if name != node.name:
                 detail = f"{key[0]}/{key[2]} would stay on {name}, while its workload would go to {node.name}"
-                raise invalid_request(detail, "leave out  --to,  or restore all volumes, without  --only")
+                raise invalid_request(detail, "omit  --to,  or omit  --only  to restore all volumes")
 
 
 def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:
@@ -207,14 +207,14 @@ def _node_for(
         names = few(sorted({spec.own_name for spec in group.values()}), 5)
         demand = total_of((spec, 1) for spec in group.values())
         if wanted is not None and (conflict := unmet(demand.constraints, wanted)):
-            detail = f"the constraints in the backup keep {names} off {wanted.name}: {conflict.reason}"
-            raise invalid_request(detail, "restore it to a node that meets its constraints")
+            detail = f"the constraints in the backup do not allow {names} on {wanted.name}: {conflict.reason}"
+            raise invalid_request(detail, "restore the app to a node that meets its constraints")
         if any(pin_of(spec) for spec in group.values()) and wanted is None:
             raise invalid_request(
-                f"no node can take {names}: {node}", "--to NODE  restores it on another node"
+                f"no node can run {names}: {node}", "to restore on another node, add  --to NODE"
             )
         advice = remedy(cluster, demand) or last_resort(cluster, demand)
-        raise invalid_request(f"no node can take {names}: {node}", advice)
+        raise invalid_request(f"no node can run {names}: {node}", advice)
     return node
 
 

@@ -175,18 +175,26 @@ class Transfers:
         for name, since_s in self._due.items():
             key, subject = f"backup:{name}", f"the scheduled backup of {name}"
             if name in self._tries and (failure := self._tries[name].failure):
-                notes.append(Note(key, f"{subject} failed, and is tried again", failure))
+                notes.append(Note(key, f"{subject} failed, and will be retried", failure))
             elif (awaited := self._awaited[name]) and now_s - since_s > _COMMAND_WAIT_S:
-                why = f"{few(awaited, 3)} has to run its backup command, and is not running"
-                notes.append(Note(key, f"{subject} is not made", why, f"stratoswarm why {name}/{awaited[0]}"))
+                why = f"{few(awaited, 3)} must be running for its backup command, but is not"
+                notes.append(
+                    Note(key, f"{subject} cannot start", why, f"stratoswarm why {name}/{awaited[0]}")
+                )
             elif now_s - since_s > OVERDUE_S:
                 is_running = name in self._tries and not self._tries[name].job.view.ended
-                why = "it still runs" if is_running else "it waits for another copy of volumes"
+                why = (
+                    "the backup is still running"
+                    if is_running
+                    else "the backup is waiting for another volume transfer to finish"
+                )
                 notes.append(Note(key, f"{subject} is {spoken(now_s - since_s)} overdue", why))
         for name, stopped in self._left_out.items():
             if stopped:
-                summary = f"the scheduled backups of {name} leave out {few(stopped, 3)}, which is stopped"
-                step = "deploy it again, or remove it from the file and deploy with --prune"
+                summary = (
+                    f"the scheduled backups of {name} do not include {few(stopped, 3)}, which is stopped"
+                )
+                step = "deploy that workload again, or remove it from the file and deploy with --prune"
                 notes.append(Note(f"backup-partial:{name}", summary, step=step))
         notes += filter(None, [self.failed_cluster_backup])
         return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)

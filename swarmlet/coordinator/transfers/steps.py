@@ -85,7 +85,9 @@ class Steps:
             return msgspec.msgpack.decode(answer, type=kind)
         except (msgspec.MsgspecError, UnicodeDecodeError):
             name = self.members.streams.name_of(node_uid)
-            raise error(Code.NODE_UNREACHABLE, node=name, detail="its answer is damaged") from None
+            raise error(
+                Code.NODE_UNREACHABLE, node=name, detail="the node sent an invalid response"
+            ) from None
 
     async def change_volumes(self, node_uid: str, target: AnyTarget) -> tuple[str, ...]:
         """Let a node change its volumes, and record those that it has then: its own report comes later.
@@ -168,7 +170,7 @@ class Steps:
         if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
             raise error(
                 Code.TRANSFER_FAILED,
-                detail=f"{self.cluster.called(reachable()[0].workload_id)} does not stop",
+                detail=f"{self.cluster.called(reachable()[0].workload_id)} did not stop",
             )
 
     def records(self, replicas: Iterable[Replica]) -> list[AssignmentRecord]:

@@ -179,7 +179,7 @@ class NodeUpdates:
         if self._update is None or self._update.stopped or not halt:
             return ()
         summary = f"the update of nodes to {self._update.version} is halted by {halt}"
-        return (Note("node-update", summary, step="see: stratoswarm nodes update --status"),)
+        return (Note("node-update", summary, step="for details, run: stratoswarm nodes update --status"),)
 
     # ---- the loop
 
@@ -198,7 +198,7 @@ class NodeUpdates:
                     async with self._deciding:
                         pause_s = await self._advance()
                 except SwarmletError as failure:
-                    logger.warning("the update of nodes waits", extra={"why": failure.what})
+                    logger.warning("the node update is delayed", extra={"why": failure.what})
                     pause_s = _IDLE_S
                 await asyncio.sleep(_LEAST_S)
                 with contextlib.suppress(TimeoutError):
@@ -269,7 +269,7 @@ class NodeUpdates:
                 "step": command.stage.value,
                 "why": detail,
             }
-            logger.log(level, "the update of a node has a new step", extra=extra)
+            logger.log(level, "a node's update status changed", extra=extra)
         if self._is_stale or result.nodes:
             self.wake()
 
@@ -346,4 +346,9 @@ def _left_behind(before: NodeUpdateView, view: NodeUpdateView) -> tuple[str, ...
     ]
     if not names or _has_ended(before):
         return ()
-    return (f"this update replaces the one before, which {few(names, 5)} missed; update them after it",)
+    return (
+        (
+            f"this update replaces the previous update, which {few(names, 5)} did not receive; update those"
+            " nodes afterwards"
+        ),
+    )

@@ -88,7 +88,7 @@ class OwnProgram:
             return False
         if request.attempt:
             self.store.ask_for(state.Trial(own.version, request.attempt, request.trial_s))
-            logger.warning("the coordinator restarts for an update", extra={"version": own.version})
+            logger.warning("the coordinator is restarting for an update", extra={"version": own.version})
             asyncio.get_running_loop().call_later(_ANSWERED_S, self.restart.set)
         return True
 

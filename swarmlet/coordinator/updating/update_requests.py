@@ -79,7 +79,10 @@ class Errands:
             if failure.code not in _PASSING:
                 self.refusals[node_uid] = f"{failure.what}; {failure.next}"
             else:
-                logger.info("a request to update broke off", extra={"node": node_uid, "why": failure.what})
+                logger.info(
+                    "an update request to a node was interrupted",
+                    extra={"node": node_uid, "why": failure.what},
+                )
                 if not target.attempt:  # a node that was asked to switch may do so all the same
                     asked.errand = UpdateRequest.RESTING
                     self._changed()

@@ -140,7 +140,7 @@ def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
     if obstacle := _obstacle(now.update, node, step):
         return Progress.CANNOT, obstacle
     if node.connected_s is None:
-        return Progress.AWAY, "it takes the update when it returns" if goes_on(now) else ""
+        return Progress.AWAY, "the node is updated when it reconnects" if goes_on(now) else ""
     if node.errand is UpdateRequest.READY:
         is_needed = node.votes and now.spare_votes < 1
         return Progress.READY, _VOTE_NEEDED if is_needed else step.reason
@@ -148,24 +148,31 @@ def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
 
 
 _NO_STEP: Final = Step("", Stage.AGAIN, 0)
-_VOTE_NEEDED: Final = "it restarts when the coordinators can spare its vote: stratoswarm cluster members"
+_VOTE_NEEDED: Final = (
+    "the node restarts once the coordinators have a majority without its vote; to check, run: stratoswarm"
+    " cluster members"
+)
 
 
 def _obstacle(update: NodeUpdateRecord, node: Node, step: Step) -> str:
     """Return why a node that is behind cannot take the update, with the way out."""
     if step.stage is Stage.REFUSED:
-        return step.reason or "it refused the update"
+        return step.reason or "the node refused the update"
     if step.stage is Stage.UPDATED:
-        return f"it was set back on the device; to update it again: stratoswarm nodes update {node.name}"
+        return (
+            "the agent was rolled back on the node itself; to update it again: stratoswarm nodes update"
+            f" {node.name}"
+        )
     if node.connected_s is None:
         return ""
     if node.status is None:
-        return "its agent is too old to update itself; install the new one on the device, once"
+        return "the node's agent is too old to update itself; install the new agent on the node by hand once"
     if node.status.refusal or release_for(update, node) is not None:
         return node.status.refusal
     file = f"swarmlet-{node.processor or 'PROCESSOR'}"
     return (
-        f"the cluster has no {file} of this version; put it and its .sig beside the others, and update again"
+        f"the cluster has no {file} of this version; put that file and its .sig next to the other agent"
+        " binaries, and update again"
     )
 
 
@@ -208,7 +215,9 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
     if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
         if failure.interrupted:
             return _interrupted(step, failure.reason)
-        return replace(step, stage=Stage.FAILED, reason=f"it rolled back to {node.version}: {failure.reason}")
+        return replace(
+            step, stage=Stage.FAILED, reason=f"the node rolled back to {node.version}: {failure.reason}"
+        )
     if step.stage is Stage.UPDATED:
         return None
     if node.connected_s is not None:
@@ -216,7 +225,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
             is_kept = not status.on_trial or node.connected_s >= KEPT_AFTER_S
             return replace(step, stage=Stage.UPDATED, reason="") if is_kept else None
         if node.errand is not UpdateRequest.SWITCHING:
-            return _interrupted(step, "it did not begin")
+            return _interrupted(step, "the new version did not start")
     return _overdue(now, node, step)
 
 
@@ -224,17 +233,22 @@ def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
     patience_s = now.update.request.trial_s + RETURN_S
     if now.now_ms - max(step.since_ms, now.leads_since_ms) < patience_s * 1000:
         return None
-    what = "stayed silent" if node.connected_s is None else "did not restart"
+    what = "did not respond" if node.connected_s is None else "did not restart"
     return replace(
-        step, stage=Stage.FAILED, reason=f"it {what} for {patience_s} s after it was asked to switch"
+        step,
+        stage=Stage.FAILED,
+        reason=f"the node {what} for {patience_s} s after it was told to switch to the new version",
     )
 
 
 def _interrupted(step: Step, reason: str) -> Step:
     count = step.interruptions + 1
     if count >= MOST_INTERRUPTIONS:
-        reason = f"its probation was interrupted {count} times: {reason}"
+        reason = f"the test period of the new version was interrupted {count} times: {reason}"
         return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
     return replace(
-        step, stage=Stage.AGAIN, interruptions=count, reason=f"its probation was interrupted: {reason}"
+        step,
+        stage=Stage.AGAIN,
+        interruptions=count,
+        reason=f"the test period of the new version was interrupted: {reason}",
     )

@@ -23,11 +23,11 @@ from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
 from swarmlet.model.workload import WorkloadSpec
 
-_OFF: Final = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
-_SERVICES_SAY: Final = "kubectl get services -o wide  says why"
-_NO_POD: Final = f"its Ingress leads to no pod:  {_SERVICES_SAY}"
+_OFF: Final = "domains are off; to start the proxy that serves them, run  stratoswarm domains on"
+_SERVICES_SAY: Final = "to see why, run  kubectl get services -o wide"
+_NO_POD: Final = f"no pod is behind the domain's Ingress; {_SERVICES_SAY}"
 #: Replaces each reason for a limited person, from whom the proxy and its node are hidden.
-_HIDDEN: Final = "an administrator sees why"
+_HIDDEN: Final = "ask an administrator for the reason"
 
 
 class _Verdict(NamedTuple):
@@ -87,9 +87,9 @@ class Domains:
                 yield replace(view, workloads=(), why=why, networks=()) if self._is_limited else view
             else:
                 why = (
-                    "another workload has it"
+                    "another workload uses this domain"
                     if site
-                    else "its workload does not run, or another one has the name"
+                    else "the domain's workload is not running, or another workload uses the domain"
                 )
                 yield DomainView(domain.name, domain.path, self._url_of(domain), (), DomainState.FAILED, why)
 
@@ -110,14 +110,12 @@ class Domains:
         elif self._of_proxy.state is DomainState.SERVED and self._of_proxy.why:
             yield Note("proxy-port", f"domains: {self._of_proxy.why}")
         if empty := [one.url for one in self._empty()]:
-            yield Note(
-                "ingress", f"no pod is behind the Ingress of {few(empty, 3)}", step=f" {_SERVICES_SAY}"
-            )
+            yield Note("ingress", f"no pod is behind the Ingress of {few(empty, 3)}", step=_SERVICES_SAY)
         if overdue := sorted(
             name for name, one in self._status.certificates.items() if one.is_overdue(self._now_ms)
         ):
-            summary = f"the certificate of {few(overdue, 3)} runs out"
-            yield Note("certificates", summary, step=" stratoswarm domains  says why", mark=":")
+            summary = f"the certificate of {few(overdue, 3)} is about to expire"
+            yield Note("certificates", summary, step="to see why, run  stratoswarm domains")
 
     def _empty(self) -> Iterator[DomainView]:
         """Yield the paths of Ingresses that no workload has."""
@@ -146,7 +144,7 @@ class Domains:
         if row is None:
             return _Verdict(DomainState.FAILED, _OFF)
         if node is not None and node.state not in HEARD_OF:
-            return _Verdict(DomainState.FAILED, f"{node.name}, the node of the proxy, is {node.state}")
+            return _Verdict(DomainState.FAILED, f"{node.name}, which runs the proxy, is {node.state}")
         if node is None or proxy_replica(self._cluster, [row]) is None:
             status = current_status(self._cluster, row)
             is_coming = status.state is WorkloadState.STARTING and not status.cause.code
@@ -165,7 +163,7 @@ class Domains:
         if fault := next(filter(None, faults), ""):
             return _Verdict(DomainState.FAILED, fault)
         if not self._status.root or not (closed or len(self._schemes) == len(_SCHEMES)):
-            return _Verdict(DomainState.WAITING, "the proxy starts")
+            return _Verdict(DomainState.WAITING, "the proxy is starting")
         return _Verdict(DomainState.SERVED, closed and f"only {self._schemes[0].upper()} works: {closed}")
 
     def _scheme_verdict(self, domain: Domain) -> _Verdict:
@@ -181,12 +179,12 @@ class Domains:
         if (of_proxy := self._scheme_verdict(site.domain)).state is not DomainState.SERVED:
             return of_proxy
         if site.domain not in self._status.loaded:
-            return _Verdict(DomainState.WAITING, "the proxy does not have it yet")
+            return _Verdict(DomainState.WAITING, "the proxy has not loaded this domain yet")
         of_certificate = self._certificate_verdict(site.domain.name)
         if of_certificate.state is DomainState.SERVED and (
             why := reached(self._cluster, self._network, site.target).why
         ):
-            return _Verdict(DomainState.FAILED, f"visitors get the error 502: {why}")
+            return _Verdict(DomainState.FAILED, f"visitors get error 502: {why}")
         return of_proxy if of_certificate == _SERVED else of_certificate
 
     def _certificate_verdict(self, name: str) -> _Verdict:
@@ -196,30 +194,42 @@ class Domains:
             return _Verdict(DomainState.FAILED, status.unusable[name])
         if certificate and not certificate.is_overdue(self._now_ms):
             return _SERVED
-        advice = f"set the secret {brought.certificate} anew" if brought else "; ".join(self._causes(name))
+        advice = (
+            f"set the secret {brought.certificate} to a new certificate"
+            if brought
+            else "; ".join(self._causes(name))
+        )
         if certificate is None:
             if failure:
-                return _Verdict(DomainState.FAILED, f"it has no certificate: {advice}")
+                return _Verdict(DomainState.FAILED, f"the domain has no certificate: {advice}")
             return _Verdict(
-                DomainState.WAITING, "; ".join(["its certificate is ordered", *self._causes(name)])
+                DomainState.WAITING, "; ".join(["a certificate has been requested", *self._causes(name)])
             )
         if certificate.expires_ms <= self._now_ms:
-            return _Verdict(DomainState.FAILED, f"its certificate has run out: {advice}".removesuffix(": "))
-        return _Verdict(DomainState.SERVED, f"its certificate runs out: {advice}".removesuffix(": "))
+            return _Verdict(DomainState.FAILED, f"the certificate has expired: {advice}".removesuffix(": "))
+        return _Verdict(
+            DomainState.SERVED, f"the certificate is about to expire: {advice}".removesuffix(": ")
+        )
 
     def _causes(self, name: str) -> Iterator[str]:
         """Yield what may keep an authority from issuing a certificate, and what it has said."""
         leads_to, own = self._status.addresses.get(name), few(self.addresses, 2)
         if leads_to == ():
-            yield "the name leads nowhere: give it the address of your router or server in DNS"
+            yield "the domain does not resolve: add a DNS record with the address of your router or server"
         elif leads_to and self._node and {*leads_to}.isdisjoint(self.addresses):
             node = f"{self._node.name} ({own})"
-            yield f"the name leads to {few(leads_to, 2)}, whose ports 80 and 443 have to lead to {node}"
+            yield (
+                f"the domain resolves to {few(leads_to, 2)}, where ports 80 and 443 must be forwarded to"
+                f" {node}"
+            )
         if failure := self._status.failures.get(name):
-            yield f"the order failed with: {failure}"
+            yield f"the certificate request failed: {failure}"
         if leads_to is not None and not {*leads_to} & {*self.addresses}:
             private = ",".join((*self._proxy.private, name))
-            yield f"behind a tunnel, or for your own network, run  stratoswarm domains on --private {private}"
+            yield (
+                "if the domain is behind a tunnel or only for your own network, run  stratoswarm domains on"
+                f" --private {private}"
+            )
 
     def _url_of(self, domain: Domain) -> str:
         """Return the address of a domain that a browser opens without a warning."""
@@ -233,9 +243,15 @@ class Domains:
 def _why_closed(cluster: ClusterState, site: Site) -> str:
     """Return why the path of a stopped workload is not served, and what helps."""
     name = shown_name(cluster, site.target.row.spec)
-    return f"visitors get the error 503: {name} is stopped; deploy it, or give its path up by  deploy --prune"
+    return (
+        f"visitors get error 503: {name} is stopped; deploy it again, or release its path with  deploy"
+        " --prune"
+    )
 
 
 def _needs_ports(node: str) -> str:
     """Return why a node does not open the ports of the proxy."""
-    return f"{node} may not open ports:  stratoswarm nodes grant {node} --allow ports"
+    return (
+        f"{node} is not allowed to open ports; to allow that, run  stratoswarm nodes grant {node} --allow"
+        " ports"
+    )

@@ -24,7 +24,7 @@ def ephemeral_notes(
         if note := _token_note(token, now_ms):
             yield note
     if names := sorted(node.name for node in down if node.profile.volumes):
-        summary = "ephemeral nodes are down and stay because they have volumes"
+        summary = "ephemeral nodes are down, but are not removed because they have volumes"
         step = f"start them, or discard their data:  stratoswarm nodes rm {names[0]} --leave-volumes"
         yield Note("ephemeral-volumes", summary, few(names, _SHOWN), step)
 
@@ -32,12 +32,12 @@ def ephemeral_notes(
 def _token_note(token: TokenRecord, now_ms: int) -> Note | None:
     left_ms, name = token.expires_ms - now_ms, f"the ephemeral token {token.jti[:12]}"
     way = (
-        "put a new one into the launch template:  stratoswarm cluster create-join-token --ephemeral,"
-        f"  then  stratoswarm cluster token revoke {token.jti[:12]}"
+        "create a new token for the launch template with  stratoswarm cluster create-join-token --ephemeral"
+        f"  and then run  stratoswarm cluster token revoke {token.jti[:12]}"
     )
     if left_ms <= 0:
         is_of_interest = token.uses or -left_ms < _AFTER_MS
-        summary = f"{name} expired {spoken(-left_ms / 1000)} ago, so its group gets no new nodes"
+        summary = f"{name} expired {spoken(-left_ms / 1000)} ago, so new machines cannot join with it"
         return Note(f"token:{token.jti}", summary, step=way) if is_of_interest else None
     if left_ms <= min(_BEFORE_MS, (token.expires_ms - token.created_ms) // 4):
         return Note(f"token:{token.jti}", f"{name} expires in {spoken(left_ms / 1000)}", step=way)

@@ -35,10 +35,13 @@ def not_here_yet(
     if not names:
         connected = (cluster.nodes[uid] for uid in silent if uid in cluster.nodes)
         names = sorted(node.name for node in connected if node.state in HEARD_OF)
-        verb = "does not answer" if len(names) == 1 else "do not answer"
+        verb = "does not respond" if len(names) == 1 else "do not respond"
     if not names:
         return ""
-    return f"{few(names, _NAMED)} {verb}: this is what the coordinator has kept, and the rest follows later"
+    return (
+        f"{few(names, _NAMED)} {verb}: showing the logs stored on the coordinator; the remaining lines"
+        " follow later"
+    )
 
 
 class KeptSource(NamedTuple):

@@ -57,20 +57,28 @@ class Snapshot(NamedTuple):
 #: Metric, counter of the network engine, meaning.
 COUNTERS: tuple[tuple[str, str, str], ...] = (
     ("stratoswarm_joins", "door_joins", "Devices that joined."),
-    ("stratoswarm_refused_joins", "door_refused_joins", "Requests to join that were refused or put off."),
-    ("stratoswarm_heartbeats", "heartbeats_in", "Heartbeats of nodes."),
+    ("stratoswarm_refused_joins", "door_refused_joins", "Join requests that were refused or deferred."),
+    ("stratoswarm_heartbeats", "heartbeats_in", "Heartbeats received from nodes."),
     ("stratoswarm_handshakes", "handshakes", "TLS handshakes that succeeded."),
     ("stratoswarm_connections_accepted", "accepted", "Connections that were accepted."),
     ("stratoswarm_refused_handshakes", "refused_handshake", "Handshakes that failed."),
     ("stratoswarm_refused_certificates", "refused_certificate", "Certificates that were refused."),
-    ("stratoswarm_refused_addresses", "refused_address", "Connections beyond what one address may have."),
-    ("stratoswarm_refused_slow", "refused_slow", "Connections that did not prove themselves in time."),
+    (
+        "stratoswarm_refused_addresses",
+        "refused_address",
+        "Connections refused because one address had too many.",
+    ),
+    ("stratoswarm_refused_slow", "refused_slow", "Connections that did not authenticate in time."),
     ("stratoswarm_protocol_errors", "protocol_errors", "Connections closed for breaking the protocol."),
     ("stratoswarm_link_received_bytes", "bytes_in", "Bytes received over TLS connections."),
     ("stratoswarm_link_sent_bytes", "bytes_out", "Bytes sent over TLS connections."),
-    ("stratoswarm_gossip_received", "gossip_in", "Gossip packets of members."),
+    ("stratoswarm_gossip_received", "gossip_in", "Gossip packets received from nodes."),
     ("stratoswarm_gossip_sent", "gossip_out", "Gossip packets sent."),
-    ("stratoswarm_gossip_dropped", "gossip_dropped", "Datagrams that were no gossip of a member."),
+    (
+        "stratoswarm_gossip_dropped",
+        "gossip_dropped",
+        "Datagrams dropped because they were not valid gossip from a node.",
+    ),
 )
 
 
@@ -93,10 +101,13 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
     from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
 
     view, tally = snapshot.view, snapshot.tally
-    yield _labelled("stratoswarm_nodes", "Nodes by state, as their leases tell.", _every_state(view.nodes))
+    yield _labelled(
+        "stratoswarm_nodes", "Nodes by state, based on their heartbeats.", _every_state(view.nodes)
+    )
     yield _labelled(
         "stratoswarm_nodes_seen",
-        "Nodes by state and by what their peers say: suspect or down and alive is cut off from here alone.",
+        "Nodes by state and by what other nodes report. A suspect or down node that its peers report as"
+        " alive is cut off only from the coordinator.",
         tally.seen,
         "state",
         "peers",
@@ -105,25 +116,31 @@ def families(snapshot: Snapshot) -> Iterator[Metric]:
         "stratoswarm_nodes_classified", "Nodes by class and state.", tally.classes, "class", "state"
     )
     yield _labelled(
-        "stratoswarm_nodes_ailing", "Ready nodes by what is wrong with them.", tally.ailments, "ailment"
+        "stratoswarm_nodes_ailing",
+        "Ready nodes by condition, such as a full disk.",
+        tally.ailments,
+        "ailment",
     )
     yield _labelled(
         "stratoswarm_silence_seconds",
-        "Seconds since the last heartbeat of the node that is silent for longest, by state.",
+        "Longest time in seconds since a node's last heartbeat, by node state.",
         {state: age_ms / 1000 for state, age_ms in tally.silence_ms.items()},
     )
     yield _labelled(
         "stratoswarm_nodes_in_clouds",
-        "Ready nodes in clouds, by what their providers tell.",
+        "Ready cloud nodes, by the metadata that their providers report.",
         tally.clouds,
         *_OF_CLOUDS,
     )
     for name, meaning, amounts in (
         ("replicas", "Replicas and tasks without a node", tally.unplaced),
-        ("cpu_cores", "Cores that those ask for", tally.unplaced_cores),
-        ("memory_bytes", "Memory that those ask for", tally.unplaced_bytes),
+        ("cpu_cores", "CPU cores requested by replicas and tasks without a node", tally.unplaced_cores),
+        ("memory_bytes", "Memory requested by replicas and tasks without a node", tally.unplaced_bytes),
     ):
-        meant = f"{meaning}, by what they wait for: room, a node that is offline, or a change."
+        meant = (
+            f"{meaning}, by what they are waiting for: free capacity, an offline node, or a configuration"
+            " change."
+        )
         yield _labelled(f"stratoswarm_waiting_{name}", meant, amounts, "waits_for")
     zeros = {state.value: 0 for state in WorkloadState}
     yield _labelled("stratoswarm_workloads", "Workloads by state.", zeros | view.workloads)
@@ -144,21 +161,37 @@ def _gauges(snapshot: Snapshot) -> Iterator[tuple[str, str, float]]:
     uptime_s = max(0, view.now_ms - view.started_ms) / 1000
     yield "stratoswarm_uptime_seconds", "Seconds since this coordinator started.", uptime_s
     yield "stratoswarm_replicas_wanted", "Replicas that should run now.", tally.wanted
-    yield "stratoswarm_replicas_running", "Replicas that run, healthy where that is checked.", tally.running
+    yield (
+        "stratoswarm_replicas_running",
+        "Replicas that are running, and healthy if they have a health check.",
+        tally.running,
+    )
     yield "stratoswarm_workloads_down", "Workloads whose replicas are all on nodes that are down.", tally.down
     yield "stratoswarm_updates_failed", "Workloads whose newest version has failed.", tally.failed_updates
-    yield "stratoswarm_nodes_interrupted", "Ready nodes with a notice of interruption.", tally.interrupted
-    yield "stratoswarm_nodes_behind", "Nodes with a lower version than the cluster's agent.", tally.behind
+    yield (
+        "stratoswarm_nodes_interrupted",
+        "Ready nodes that their cloud provider is about to reclaim.",
+        tally.interrupted,
+    )
+    yield (
+        "stratoswarm_nodes_behind",
+        "Nodes whose agent is older than the cluster's agent version.",
+        tally.behind,
+    )
     suspended = view.reassignment_suspended is not None
-    yield "stratoswarm_reassignment_suspended", "1 while most nodes are offline and no work moves.", suspended
-    yield "stratoswarm_pairing", "1 while devices without a token may ask to be approved.", view.pairing
-    yield "stratoswarm_pairings_waiting", "Devices that wait to be approved.", snapshot.waiting
-    meaning = "What the coordinator says is unusual now; see cluster status."
+    yield (
+        "stratoswarm_reassignment_suspended",
+        "1 while most nodes are offline and no workloads are moved.",
+        suspended,
+    )
+    yield "stratoswarm_pairing", "1 while devices without a token may request to join.", view.pairing
+    yield "stratoswarm_pairings_waiting", "Devices that are waiting for approval.", snapshot.waiting
+    meaning = "Current warnings of the coordinator; see cluster status."
     yield "stratoswarm_troubles", meaning, len(view.notes)
-    yield "stratoswarm_connections", "Connections there are.", view.stats.get("connections", 0)
+    yield "stratoswarm_connections", "Open connections.", view.stats.get("connections", 0)
     yield (
         "stratoswarm_connections_unproven",
-        "Those without an identity so far.",
+        "Open connections that have not authenticated yet.",
         view.stats.get("unproven", 0),
     )
     if snapshot.disk is not None:

@@ -35,7 +35,7 @@ from swarmlet.model.workload import ends_by_itself
 #: The most entries of each list.
 _MOST: Final = 100
 _BORDER: Final = "a restricted user has access to one of the two workloads, but not to the other"
-_SURPLUS: Final = f"an app has at most {MOST_TARGETS} service addresses"
+_SURPLUS: Final = f"an app can have at most {MOST_TARGETS} service addresses"
 
 
 def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadRecord) -> NetworkView:
@@ -93,7 +93,7 @@ def _ended(cluster: ClusterState, row: WorkloadRecord) -> Iterator[ReachView]:
     present = {one.spec.own_name for one in others if not one.stopping}
     stopped = {one.spec.own_name: one for one in others if one.stopping and not ends_by_itself(one.spec)}
     for name in sorted(stopped.keys() - present):
-        yield ReachView(shown_name(cluster, stopped[name].spec), (name,), why="it is stopped")
+        yield ReachView(shown_name(cluster, stopped[name].spec), (name,), why="that workload is stopped")
 
 
 def _current_reports(
@@ -136,7 +136,7 @@ def reached(cluster: ClusterState, network: NetworkState, target: Target) -> Rea
 def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tuple[ReachView, _Outcome]:
     view = partial(ReachView, _title(cluster, target), _shown_names(target))
     if target.external:
-        why = f"it points to {target.external}, which leads to no pod or forms a loop"
+        why = f"the name points to {target.external}, which has no pod behind it or forms a loop"
         return view(why=why if target.leads_inward else "", external=target.external), _Outcome.OTHER
     whole, ports, listening, well = cluster.whole, set[int](), set[int](), list[AssignmentRecord]()
     for backend in target.backends:
@@ -155,14 +155,17 @@ def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tu
     elif listening:
         asked = closed if ports else {*closed, target.port}
         wanted = {one.ports.get(port, port) for one in target.backends for port in asked}
-        why = f"it listens at port {_listed(listening)}, not at {_listed(wanted - {0}) or 'its  targetPort'}"
+        why = (
+            f"that workload listens on port {_listed(listening)}, not on"
+            f" {_listed(wanted - {0}) or 'its  targetPort'}"
+        )
         outcome = _Outcome.WRONG_PORT
     elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
-        why = "the agents of its nodes are too old for service names"
+        why = "the agents on that workload's nodes are too old for service names"
     elif target.row.spec.kind.needs_engine:
-        why = "it listens on no TCP port, or on 127.0.0.1 alone"
+        why = "that workload listens on no TCP port, or only on 127.0.0.1"
     else:
-        why = "it does not listen on $SWARM_PORT"
+        why = "that workload does not listen on $SWARM_PORT"
     return view(tuple(sorted(ports)), why), outcome
 
 
@@ -182,7 +185,7 @@ def misleading_services(cluster: ClusterState, network: NetworkState, row: Workl
             view, outcome = _reached(cluster, network, target)
             if outcome is _Outcome.WRONG_PORT:
                 name = target.names[0]
-                found[name] = f"its Service {name} refuses connections so far: {view.why}"
+                found[name] = f"the Service {name} currently refuses connections: {view.why}"
     return found
 
 
@@ -196,7 +199,7 @@ def _missed(cluster: ClusterState, missed: Missed) -> ReachView:
         holder = (
             shown_name(cluster, rival.spec) if rival.workload_id in cluster.workloads else "another workload"
         )
-        why = f"that name leads to {holder}"
+        why = f"that name resolves to {holder}"
     return ReachView(shown_name(cluster, missed.row.spec), (missed.name,), why=why)
 
 

@@ -27,15 +27,15 @@ _SIGNATURE = 64
 #: The value in heartbeats for an unknown temperature.
 _NO_TEMPERATURE = -32768
 _HEALTH = {0: "ok", 1: "degraded", 2: "failing"}
-_LOW_DATA = f"in low-data mode its loss is noticed later, after {LEASE_MS // 60_000} minutes"
+_LOW_DATA = f"in low-data mode, a failure of the node is detected only after {LEASE_MS // 60000} minutes"
 
 #: The next step for a node that is not ready.
 _NEXT_STEP = {
-    NodeState.JOINED: "on the node run  swarmlet run",
-    NodeState.SUSPECT: "wait: its workloads stay there until it is back or counts as down",
-    NodeState.DOWN: "check its power and network; on the node run  swarmlet status",
-    NodeState.LEFT: "to get it back, join the device again with a new token",
-    NodeState.REVOKED: "to get it back, run  swarmlet leave  on the device, then join it with a new token",
+    NodeState.JOINED: "on the node, run  swarmlet run",
+    NodeState.SUSPECT: "wait: the node's workloads are moved only if the node goes on to count as down",
+    NodeState.DOWN: "check the node's power and network; on the node, run  swarmlet status",
+    NodeState.LEFT: "to get the node back, join the device again with a new token",
+    NodeState.REVOKED: "to get the node back, run  swarmlet leave  on it, then join it with a new token",
 }
 
 
@@ -195,8 +195,8 @@ def node_row(  # noqa: PLR0913, PLR0917 - as above
 
 
 _FIND_THE_COPY = (
-    "find the copy of its data directory and stop its agent; if the copy may be stolen: stratoswarm nodes rm"
-    " {name}, and join again"
+    "find the device with a copy of this node's data directory, and stop its agent; if the copy may be"
+    " stolen, run  stratoswarm nodes rm {name}  and join the node again"
 )
 
 
@@ -221,22 +221,26 @@ def _next_step(node: NodeRecord, now_ms: int, ailments: tuple[str, ...]) -> str:
         return "none: the same device joined again as another node"
     if node.state in {NodeState.SUSPECT, NodeState.DOWN} and now_ms - counts_from_ms(node) > GRACE_MS:
         return (
-            f"it was offline for too long to reconnect automatically: stratoswarm nodes readmit {node.name}"
+            "the node was offline for too long to reconnect automatically; to let it back in, run:"
+            f" stratoswarm nodes readmit {node.name}"
         )
     if node.state is not NodeState.READY:
         return (node.state is NodeState.DOWN and _step_in_cloud(node)) or _NEXT_STEP[node.state]
     if node.availability is not Availability.ACTIVE:
-        return f"to allow new workloads on it: stratoswarm nodes uncordon {node.name}"
+        return f"to allow new workloads on the node: stratoswarm nodes uncordon {node.name}"
     if not is_ill(ailments):
         return ""
-    return f"{advice(ailments)}; on the node  swarmlet health  shows more".lstrip("; ")
+    return f"{advice(ailments)}; for details, run  swarmlet health  on the node".lstrip("; ")
 
 
 def _step_in_cloud(node: NodeRecord) -> str:
     """Return the next step for a node that is down, if that was to be expected."""
     if node.ephemeral and not node.profile.volumes:
-        return "none: it is ephemeral, and is removed if it stays away"
-    announced = f"its provider has announced this; unless it comes back:  stratoswarm nodes rm {node.name}"
+        return "none: the node is ephemeral, and is removed automatically if it stays offline"
+    announced = (
+        "the cloud provider announced this shutdown; if the node does not come back, run:  stratoswarm nodes"
+        f" rm {node.name}"
+    )
     return announced if node.notice else ""
 
 

@@ -103,7 +103,10 @@ def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
         rollout, pulled = row.rollout, row.spec.pulled
         if pulled and pulled.every and has_failed_update(row):
             name = shown_name(cluster, row.spec)
-            yield f"the last update of {name} failed: {rollout.reason};  stratoswarm update status {name}"
+            yield (
+                f"the last update of {name} failed: {rollout.reason}; for details, run  stratoswarm update"
+                f" status {name}"
+            )
 
 
 async def counts(cluster: ClusterState) -> tuple[dict[str, int], dict[str, int]]:

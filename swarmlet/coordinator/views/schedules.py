@@ -49,8 +49,10 @@ def missed_run(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> Setba
     due = next_run(schedule, max(begun_ms // 1000, runs[0].due if runs else 0))
     if due is None or now_ms // 1000 < due + LATE_S:
         return None
-    why = "the run before it has not ended" if is_running else record.reason
-    return Setback(f"the run of {run_name(due)} has not begun" + (why and f": {why}"), due * 1000)
+    why = "the previous run has not finished" if is_running else record.reason
+    return Setback(
+        f"the run scheduled for {run_name(due)} has not started" + (why and f": {why}"), due * 1000
+    )
 
 
 def _newest_first(cluster: ClusterState, row: WorkloadRecord) -> list[Ran]:

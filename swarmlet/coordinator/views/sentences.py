@@ -24,13 +24,13 @@ Versions = Mapping[tuple[str, int], VersionView]
 _NAMED: Final = 5
 #: The words for commands by their tags; ``node`` and ``workload`` are names, the rest their own fields.
 _WORDS: Final = {
-    "init-cluster": "founded the cluster {name}",
-    "turn-key": "gave the cluster a new key",
+    "init-cluster": "created the cluster {name}",
+    "turn-key": "rotated the cluster's encryption key",
     "revoke-token": "revoked the join token {jti:.12}",
-    "readmit-node": "changed what {node} is allowed",
-    "remove-node": "removed the device {node}",
+    "readmit-node": "changed the permissions of {node}",
+    "remove-node": "removed the node {node}",
     "allow-hardware": "let the hardware of {node} join again",
-    "rename-node": "renamed the device {was} to {to}",
+    "rename-node": "renamed the node {was} to {to}",
     "stop-workload": "stopped {workload}",
     "retry-tasks": "ran the failed tasks of {workload} again",
     "push-image": "pushed the image {name}",
@@ -39,29 +39,29 @@ _WORDS: Final = {
     "remove-secret": "removed the secret {name}",
     "read-secrets": "read the Secrets {name}",
     "plan-assignments": "moved a replica to a node that suits it better",
-    "remove-principal": "removed {name} with all tokens",
+    "remove-principal": "removed the user {name} and all their tokens",
     "revoke-credential": "revoked a token of {name}",
     "put-coordinator": "added the coordinator {name}",
     "drop-coordinator": "removed a coordinator",
-    "give-vote": "let {node} vote",
-    "take-vote": "took the vote from a device",
+    "give-vote": "let {node} vote in leader elections",
+    "take-vote": "removed a node's vote in leader elections",
     "set-receiver": "set {name} ({service}) to be notified of problems",
     "remove-receiver": "removed the receiver {name}",
-    "update-coordinator": "gave a coordinator the version {version}",
-    "start-node-update": "began to update devices to {version}",
-    "stop-node-update": "stopped the update of devices",
-    "retry-node-update": "tried the update of devices again",
+    "update-coordinator": "updated a coordinator to version {version}",
+    "start-node-update": "started to update nodes to {version}",
+    "stop-node-update": "stopped the update of nodes",
+    "retry-node-update": "retried the update of nodes",
 }
 _AVAILABILITY: Final = {
-    "active": "gave {} work again",
+    "active": "allowed new workloads on {} again",
     "cordoned": "kept new workloads off {}",
-    "draining": "moved the work of {} away",
+    "draining": "moved the workloads off {}",
 }
-_COPIES: Final = {"volume backup": "backed {} up", "volume restore": "restored {}", "migrate": "moved {}"}
+_COPIES: Final = {"volume backup": "backed up {}", "volume restore": "restored {}", "migrate": "moved {}"}
 _STEPS: Final = {
     UpdateAction.PAUSE: "paused the update of {}",
     UpdateAction.RESUME: "resumed the update of {}",
-    UpdateAction.REVERT: "took {} back",
+    UpdateAction.REVERT: "rolled back {}",
 }
 
 
@@ -128,7 +128,7 @@ def _parts(command: work_commands.Deploy, names: Names, versions: Versions) -> I
         count = "" if steer.rollout.count is None else f" with {_replicas(steer.rollout.count)}"
         yield f"{names(steer.workload_id)} runs version {steer.version}{count}"
     yield from (f"{adjust.spec.own_name} changes without a restart" for adjust in command.adjust)
-    yield from (f"{names(workload_id)} ends" for workload_id in command.stop)
+    yield from (f"{names(workload_id)} stops" for workload_id in command.stop)
 
 
 def _replicas(count: int) -> str:
@@ -138,7 +138,7 @@ def _replicas(count: int) -> str:
 def _steered(command: work_commands.SteerWorkload, names: Names) -> str:
     """Return the words for a new rollout, by the request that has the command's intent."""
     name, count = names(command.steer.workload_id), command.steer.rollout.count or 0
-    requests: list[tuple[object, str]] = [({}, "ran {} out of turn")]
+    requests: list[tuple[object, str]] = [({}, "ran {} on demand")]
     requests += ((SteerRequest(action=action), words) for action, words in _STEPS.items())
     requests.append((ScaleRequest(replicas=count), f"scaled {{}} to {_replicas(count)}"))
     by_intent = {_intent(request): words for request, words in requests}
@@ -185,12 +185,16 @@ _OWN: Final[Mapping[str, Callable[[Any, Names], str]]] = {
         f"started {it.spec.name}" + (f" ({it.spec.image})" if it.spec.image else "")
     ),
     "set-availability": lambda it, names: _AVAILABILITY[it.availability].format(names(it.node_uid)),
-    "set-pairing": lambda it, _: f"{'let' if it.on else 'no longer let'} devices without a token ask to join",
-    "mint-token": lambda it, _: (
-        f"made the join token {it.jti[:12]} for {it.max_uses} device{'s' * (it.max_uses > 1)}"
+    "set-pairing": lambda it, _: (
+        f"{'allowed' if it.on else 'turned off'} join requests from devices without a token"
     ),
-    "dismiss-problem": lambda it, _: f"{'brought back' if it.undo else 'put away'} a problem: {it.name}",
+    "mint-token": lambda it, _: (
+        f"created the join token {it.jti[:12]} for {it.max_uses} device{'s' * (it.max_uses > 1)}"
+    ),
+    "dismiss-problem": lambda it, _: f"{'undismissed' if it.undo else 'dismissed'} a problem: {it.name}",
     "set-api-port": lambda it, _: (
-        f"let other machines in at {it.address}" if it.address else "shut other machines out"
+        f"opened the API to other machines at {it.address}"
+        if it.address
+        else "closed the API to other machines"
     ),
 }

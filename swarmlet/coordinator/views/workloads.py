@@ -43,7 +43,10 @@ _NOT_KEPT = (
     "the reason for this placement is no longer known: the coordinator keeps scores only until it restarts,"
     " and only for the newest 1000 workloads"
 )
-_EVERYWHERE = "it has one replica on every node that fits (--global, mode: daemon), so no nodes were compared"
+_EVERYWHERE = (
+    "the workload runs one replica on every node that fits (--global, mode: daemon), so no nodes were"
+    " compared"
+)
 
 
 def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
@@ -137,7 +140,9 @@ def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadR
     if reasons and view.state is WorkloadState.PENDING and not workload.wanted:
         advice = remedy(cluster, demand_of(workload.spec), in_file=bool(workload.spec.app))
         return replace(view, reason=reasons, remedy=advice)
-    return replace(view, placement_note=f"{_EVERYWHERE}. These do not fit: {reasons}") if reasons else view
+    return (
+        replace(view, placement_note=f"{_EVERYWHERE}. These nodes do not fit: {reasons}") if reasons else view
+    )
 
 
 def _placement_note(workload: WorkloadRecord) -> str:

@@ -26,12 +26,26 @@ from swarmlet.model.views import NetworkView, PlacementView, ScoreView, Workload
 _ONE_BY_ONE = 4
 #: Nodes that are named for one reason.
 _NAMED = 4
+#: What it means that a node is ahead of another in a part of the score.
+_ADVANTAGES = {
+    "free cpu": "had a larger share of its CPU free",
+    "free memory": "had a larger share of its memory free",
+    "idle": "was less busy",
+    "few replicas": "ran fewer replicas in total",
+    "spread": "ran fewer replicas of this workload",
+    "healthy": "was healthier",
+    "mains": "did not depend on a battery",
+    "keeps limits": "could enforce the workload's resource limits",
+    "spares GPUs": "had no GPU to keep free for other workloads",
+    "cool and powered": "had no heat or power problem",
+    "not metered": "was not on a metered connection",
+}
 
 
 def add_why(parser: Parser) -> None:
     """Add the options of ``why``."""
     add_common(parser)
-    parser.add_argument("workload", help="an app, or the name, id or prefix of a workload")
+    parser.add_argument("workload", help="an app, or a workload's name, id or id prefix")
     parser.add_argument(
         "replica", nargs="?", type=whole, help="the number of a replica (default: all replicas)"
     )
@@ -41,7 +55,7 @@ def add_why(parser: Parser) -> None:
 def _show_state(item: WorkloadView, render: Renderer) -> None:
     render.out(f"{item.name} is {shown_state(item)}" + (f": {item.reason}" if item.reason else ""))
     if item.reached and item.running:
-        render.out(f"it {about_addresses(item, item.reached)}")
+        render.out(f"{item.name} {about_addresses(item, item.reached)}")
     for line in about_network(item.network) if item.network else ():
         render.out(line)
 
@@ -50,21 +64,21 @@ def about_network(network: NetworkView) -> Iterator[str]:
     """Yield the sentences about the names of a workload, and about its ports on nodes."""
     yield from map(about_domain, network.domains)
     if network.node_ports:
-        yield f"it is also published on its nodes: {on_nodes(network)}"
+        yield f"this workload is also published on its nodes: {on_nodes(network)}"
     for app, names in network.reached_by.items():
-        yield f"the workloads of {app} can reach it as {', '.join(names)}"
+        yield f"the workloads of {app} can reach this workload as {', '.join(names)}"
     for reach in network.reaches:
         other = reach.workload + ("" if reach.names == (reach.workload,) else f" as {', '.join(reach.names)}")
         ports = f"port{'s' * (len(reach.ports) > 1)} {few([*map(str, reach.ports)], 10)}"
         place = reach.external or ports
         if reach.why and not reach.ports:
-            yield f"it cannot reach {other}: {reach.why}"
+            yield f"this workload cannot reach {other}: {reach.why}"
         else:
-            yield f"it reaches {other} at {place}" + (f" alone: {reach.why}" if reach.why else "")
+            yield f"this workload reaches {other} at {place}" + (f" only: {reach.why}" if reach.why else "")
     if network.reaches:
         yield (
-            "it can reach only the service names and ports above; another app can share a service under a"
-            " name that starts with a slash:  /NAME"
+            "this workload can reach only the services and ports listed above; to reach a service of another"
+            " app, give that service a name that starts with a slash:  /NAME"
         )
     yield from network.problems
 
@@ -111,7 +125,6 @@ def _explain(item: WorkloadView, args: argparse.Namespace, api: Api, render: Ren
     if not wanted:
         render.out(_without_decision(item, args.replica))
     words = tables.words_in(item.reason, *(no.reason for decision in shown for no in decision.refused))
-    words += ["points"] if any(decision.scores for decision in shown) else []
     words += ["VERSION"] if item.update is not None and item.update.failed is not None else []
     legends.explain(render, words)
     has_failed = item.condition or item.state is WorkloadState.FAILED
@@ -124,7 +137,7 @@ def _print_untested(api: Api, render: Renderer, decisions: Iterable[PlacementVie
     for name in sorted({decision.node for decision in decisions if decision.node}):
         with contextlib.suppress(SwarmletError):  # it was removed since
             if note := untested(api.nodes.get(name).profile.container_engine):
-                render.out(f"on {name} {note}")
+                render.out(f"on {name}, {note}")
 
 
 def telling(decisions: Sequence[PlacementView]) -> list[PlacementView]:
@@ -146,14 +159,7 @@ def explained(decision: PlacementView) -> list[str]:
     elif decision.scores and decision.scores[0].node != decision.node:
         lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its app")
     elif decision.scores:
-        best, *others = decision.scores
-        lines.append(f"replica {decision.replica} is on {decision.node}: {_praise(best)}")
-        if others:
-            runner_up = max(others, key=lambda score: score.total)
-            gap = best.total - runner_up.total
-            lines.append(
-                f"  next best was {runner_up.node} ({gap:.2f} points less: {_worse(best, runner_up)})"
-            )
+        lines.append(f"replica {decision.replica} is on {decision.node}: {_why_chosen(decision.scores)}")
     else:
         lines.append(f"replica {decision.replica} is on {decision.node}")
     reasons: defaultdict[str, list[str]] = defaultdict(list)
@@ -165,24 +171,24 @@ def explained(decision: PlacementView) -> list[str]:
     return lines
 
 
-def _praise(score: ScoreView) -> str:
-    parts = sorted(score.parts.items(), key=lambda item: -item[1])
-    return (
-        ", ".join(f"{legends.score_part(name)} {value:+.2f}" for name, value in parts if value)
-        or "the only node that fits"
-    )
-
-
-def _worse(best: ScoreView, other: ScoreView) -> str:
-    gaps = {name: best.parts.get(name, 0.0) - value for name, value in other.parts.items()}
-    name = max(gaps, key=lambda part: gaps[part], default="")
-    return (
-        legends.score_part(name) if gaps.get(name, 0.0) > 0 else "both are equally good, so the name decides"
-    )
+def _why_chosen(scores: Sequence[ScoreView]) -> str:
+    """Return in words what the first node had over the next best one when the replica was placed."""
+    best, *others = scores
+    if not others:
+        return "no other node could run the replica"
+    second = max(others, key=lambda score: score.total)
+    if best.total == second.total:
+        return f"{best.node} and {second.node} were equally suitable, so the order of their names decided"
+    gaps = {name: value - second.parts.get(name, 0.0) for name, value in best.parts.items()}
+    ahead = sorted((name for name in gaps if gaps[name] > 0), key=lambda name: -gaps[name])
+    if best.total < second.total or not ahead:
+        return "that node spreads the replicas most evenly"
+    advantages = " and ".join(_ADVANTAGES.get(name, f"scored higher for {name}") for name in ahead[:2])
+    return f"compared with the next best node ({second.node}), {best.node} {advantages}"
 
 
 def _without_decision(item: WorkloadView, number: int | None) -> str:
     """Return why there is no decision to show about one replica, or about any."""
     if number not in {None, *range(item.wanted), *(replica.replica for replica in item.assignments)}:
-        return f"it has no replica {number}"
+        return f"{item.name} has no replica {number}"
     return item.placement_note or "the cluster has not placed a replica yet"

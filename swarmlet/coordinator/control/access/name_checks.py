@@ -48,7 +48,7 @@ def refuse_in_place(access: Access, specs: Iterable[WorkloadSpec]) -> None:
     """
     if not (access.is_local and access.role is Role.ADMIN) and sources_of(specs):
         raise invalid_request(
-            "only an administrator at the local socket may mount folders in place",
+            "only an administrator on the coordinator's local socket may mount folders with --in-place",
             "run the command on the machine that has the folders",
         )
 
@@ -61,7 +61,7 @@ def refuse_offsite(access: Access, specs: Iterable[WorkloadSpec]) -> None:
     """
     if access.role < Role.ADMIN and any(map(is_offsite, specs)):
         raise invalid_request(
-            "only an administrator may change or enter the workloads of off-site copies",
+            "only an administrator may change or access the workloads that make off-site copies",
             "ask an administrator",
         )
 

@@ -21,7 +21,7 @@ from swarmlet.model.records import WorkloadRecord
 _OF_ENGINE: Final = re.compile(
     r"\A@?(sha256:)?[0-9a-f]+\Z|(\A|/)swarmlet/[^/]+[:@](sha256:)?[0-9a-f]{64}|(\A|/)swarmlet-files\b|:swarmlet-"
 )
-_ASK: Final = "ask an administrator to deploy it"
+_ASK: Final = "ask an administrator to deploy this workload"
 
 
 class Objection(NamedTuple):
@@ -71,7 +71,7 @@ def _application(part: Part, reference: Reference) -> Objection | None:
         enters = spec is not None and (bool(spec.together) or spec.own_name not in present)
         hidden = [row for row in hidden if enters and row.spec.app and not row.stopping]
     hint = "give the app another name:  app: NAME  in a deploy file,  name: NAME  in a Compose file"
-    return Objection(f"would join {app}, which has workloads of others", hint) if hidden else None
+    return Objection(f"would join the app {app}, which has other users' workloads", hint) if hidden else None
 
 
 def _neighbour(part: Part, reference: Reference) -> Objection | None:
@@ -84,10 +84,15 @@ def _neighbour(part: Part, reference: Reference) -> Objection | None:
     given = () if before is None or before.stopping or part.hides(before) else before.spec.names or ()
     if name in (spec.names or ()) and name not in given:
         if name.startswith("/"):
-            hint = f"a name such as  garden{name}  is for your apps with names in  garden/"
-            return Objection(f"takes the name {name} in the whole cluster", hint)
+            hint = (
+                f"use a name with a prefix, such as  garden{name}  which only your apps with names under"
+                "  garden/  can reach"
+            )
+            return Objection(f"claims the cluster-wide name {name}", hint)
         if any(part.hides(row) and row.spec.app and not row.stopping for row in rows.values()):
-            return Objection(f"takes the name {name} in {spec.app}, which has workloads of others", _ASK)
+            return Objection(
+                f"claims the name {name} in the app {spec.app}, which has other users' workloads", _ASK
+            )
     return _application(part, reference)
 
 
@@ -102,7 +107,9 @@ def _service(part: Part, reference: Reference) -> Objection | None:
     if pod and spec.pod and _service_in(pod, name) == _service_in(spec.pod, name):
         return None
     if any(part.hides(row) and row.spec.app and not row.stopping for row in rows.values()):
-        return Objection(f"takes the name {name} in {spec.app}, which has workloads of others", _ASK)
+        return Objection(
+            f"claims the name {name} in the app {spec.app}, which has other users' workloads", _ASK
+        )
     return None
 
 
@@ -118,7 +125,7 @@ def _own_name(part: Part, reference: Reference) -> Objection | None:
     rows = (whole.workloads[item] for item in whole.names.elsewhere("", name))
     # The store refuses a name that another workload has in the whole cluster.
     if any(part.hides(row) and not row.stopping and row.spec.name != name for row in rows):
-        return Objection("would have the name of a workload of others", "choose another name")
+        return Objection("would have the same name as another user's workload", "choose another name")
     return None
 
 
@@ -133,25 +140,32 @@ def _volume_owner(part: Part, reference: Reference) -> Objection | None:
     is_known = any(spec.keeps_volumes for spec in specs) or not whole.homes.has_any(reference.name)
     if is_known and all(has_workload(part.scope, spec) for spec in specs):
         return None
-    return Objection("would find volumes of that name that others may have left", "choose another name")
+    return Objection("could get volumes that another user left under the same name", "choose another name")
 
 
 def _folder(part: Part, reference: Reference) -> Objection | None:
     if leads_to(part.section.whole, reference.name, part.backup_folders):
-        return Objection(f"uses the folder {reference.name}, which gets backups", "use another folder")
+        return Objection(
+            f"uses the host folder {reference.name}, where backups are stored", "use another host folder"
+        )
     return None
 
 
 def _image(_part: Part, reference: Reference) -> Objection | None:
     if _OF_ENGINE.search(reference.name):
-        reason = f"names the image {reference.name[:80]} as only the engine of a node knows it"
-        return Objection(reason, "name an image of a registry with its tag, as  busybox:latest")
+        reason = (
+            f"refers to the image {reference.name[:80]} by a name that exists only in a node's container"
+            " engine"
+        )
+        return Objection(reason, "specify an image from a registry with its tag, such as  busybox:latest")
     return None
 
 
 def _constraint(part: Part, reference: Reference) -> Objection | None:
     conflict = reference.spec and contradiction(part.scope, reference.spec)
-    return Objection(f"asks for {conflict}", f"leave {conflict} out") if conflict else None
+    return (
+        Objection(f"has the constraint {conflict}", f"remove the constraint {conflict}") if conflict else None
+    )
 
 
 def _secret(_part: Part, reference: Reference) -> Objection:
@@ -159,26 +173,29 @@ def _secret(_part: Part, reference: Reference) -> Objection:
 
 
 def _published(_part: Part, reference: Reference) -> Objection:
-    hint = f"{_ASK}; or leave the port out: users with the right to  exec  reach it by  port-forward"
+    hint = (
+        f"{_ASK}; or do not publish the port: users with the  exec  permission can reach it with"
+        "  port-forward"
+    )
     return Objection(f"publishes port {reference.name} on the coordinator", hint)
 
 
 def _domain(_part: Part, reference: Reference) -> Objection:
-    return Objection(f"takes the domain {reference.name}", _ASK)
+    return Objection(f"claims the domain {reference.name}", _ASK)
 
 
 def _proxy(_part: Part, _reference: Reference) -> Objection:
-    return Objection("would get the visitors of all domains", _ASK)
+    return Objection("would receive the traffic of all domains", _ASK)
 
 
 def _backup(_part: Part, reference: Reference) -> Objection | None:
     if reference.spec and reference.spec.backup and not reference.spec.backup.schedule:
         return None
-    return Objection(f"is backed up to the folder {reference.name}", _ASK)
+    return Objection(f"is backed up to the host folder {reference.name}", _ASK)
 
 
 def _of_cluster(_part: Part, reference: Reference) -> Objection:
-    return Objection(f"names {reference.name[:63]}, which belongs to the whole cluster", _ASK)
+    return Objection(f"refers to {reference.name[:63]}, which belongs to the whole cluster", _ASK)
 
 
 def _free(_part: Part, _reference: Reference) -> None:

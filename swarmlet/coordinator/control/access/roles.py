@@ -79,7 +79,7 @@ class Access(NamedTuple):
 
 
 #: A client at the port for other machines that has not sent a token.
-STRANGER = Access("stranger", "a stranger", Role.NONE)
+STRANGER = Access("stranger", "an unknown user", Role.NONE)
 
 
 def unknown(name: str) -> Access:

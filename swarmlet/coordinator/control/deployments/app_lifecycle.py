@@ -26,7 +26,7 @@ async def start(context: Context, name: str) -> DeploymentView:
     if not rows:
         raise invalid_request(
             f"{name} was removed",
-            "deploy its file again; volumes that were not deleted are reused",
+            "deploy the app's file again; volumes that were not deleted are reused",
         )
     ended = {
         row.spec.own_name

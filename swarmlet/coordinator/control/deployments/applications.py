@@ -32,8 +32,8 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
-    "ask for less, or let it spread over nodes:  x-together: false"
-    "  (for manifests:  --without limits  or  --spread)"
+    "request fewer resources, or spread the app over several nodes with  x-together: false  (for Kubernetes"
+    " manifests:  --without limits  or  --spread)"
 )
 
 
@@ -72,7 +72,9 @@ def _with_replicas_of_mains(
         if spec.sidecar_of and spec.sidecar_of not in counts:
             detail = f"{spec.name} is a sidecar of {spec.sidecar_of}, and {app} has no such main workload"
             raise invalid_request(
-                detail, "name a workload in sidecar_of that runs together, and is not itself a sidecar"
+                detail,
+                "set sidecar_of to a workload that runs together with the rest of its app, and is not"
+                " itself a sidecar",
             )
     return [replace(spec, replicas=counts.get(spec.sidecar_of, spec.replicas)) for spec in specs]
 
@@ -137,9 +139,10 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
     _, row, number = next(home for home in homes if home[0] != target.node_uid)
     of_pods = " (with kubectl: delete the Service, and apply it again)" if row.spec.pod else ""
     return (
-        f"{few(sorted(joining), 5)} cannot run together: that needs one node, and the data is on"
-        f" {few(sorted(node.name for node in nodes), 5)}; bring it together, as by  stratoswarm migrate"
-        f" {app}/{row.spec.own_name} --replica {number} --to {target.name}  and deploy again{of_pods}"
+        f"{few(sorted(joining), 5)} cannot run together on one node, because their data is on"
+        f" {few(sorted(node.name for node in nodes), 5)}; move the data to one node, for example with"
+        f"  stratoswarm migrate {app}/{row.spec.own_name} --replica {number} --to {target.name}  and deploy"
+        f" again{of_pods}"
     )
 
 
@@ -149,8 +152,9 @@ def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[st
         name = row.spec.own_name
         if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
             yield (
-                f"{name} of {row.created_by.partition(':')[2]}, a restricted user, is in {app} too and"
-                f" reaches its workloads:  stratoswarm stop {app}/{name}  ends that"
+                f"{name}, which belongs to the restricted user {row.created_by.partition(':')[2]}, is also"
+                f" in the app {app} and can reach its workloads; to prevent that, run  stratoswarm stop"
+                f" {app}/{name}"
             )
 
 
@@ -181,7 +185,7 @@ def seat_for(
                 app=app,
                 workloads=names,
                 reasons=refusal.reason,
-                hint="ask for less",
+                hint="request fewer resources",
             )
         return seat
     best = best_place(cluster, pool, wanted)
@@ -191,7 +195,7 @@ def seat_for(
         return AppPlacement(None, best.reason)
     reasons, advice = _why_no_seat(cluster, pool, together, best)
     if any(spec.devices and not spec.pod for spec in together):
-        advice += "; if it does not need its devices, deploy it with  --without devices"
+        advice += "; if the app does not need its devices, deploy it with  --without devices"
     raise error(Code.NO_NODE_FOR_APPLICATION, app=app, workloads=names, reasons=reasons, hint=advice)
 
 
@@ -207,5 +211,5 @@ def _why_no_seat(
         return best.reason, advice or last_resort(cluster, best.demand)
     # Constraints that contradict each other would hide why this workload cannot run anywhere.
     spec, result = unfit
-    reasons = f"{spec.own_name} does not fit even alone: {result.reason}"
+    reasons = f"no node can run {spec.own_name} even by itself: {result.reason}"
     return reasons, remedy(cluster, result.demand) or last_resort(cluster, result.demand)

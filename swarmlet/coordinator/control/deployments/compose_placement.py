@@ -36,7 +36,7 @@ from swarmlet.model.requests import Placing
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import WorkloadSpec
 
-_APART: Final = "do not find each other by name, and  depends_on  is ignored"
+_APART: Final = "cannot reach each other by name, and  depends_on  is ignored"
 _NAMED: Final = 5
 
 
@@ -62,9 +62,9 @@ def fitted(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placi
         if nodes.all_fit(app, spread):
             others = spread
             warnings.append(
-                f"{app} is spread over nodes, where  depends_on  is ignored and service names work only for"
-                f" TCP. No node can run all of it: {reason}.  x-together: false  at the top of the file"
-                " confirms this and hides the warning"
+                f"{app} is spread over several nodes, so  depends_on  is ignored and service names work only"
+                f" for TCP. No single node can run the whole app: {reason}. To accept this and hide the"
+                " warning, add  x-together: false  at the top of the file"
             )
     others = [spec if spec.together else nodes.for_agents(spec) for spec in others]
     by_name = {spec.name: spec for spec in (*others, *(one.spec for one in kept.values()))}
@@ -173,11 +173,11 @@ def _kept_warnings(app: str, specs: Sequence[WorkloadSpec], kept: Mapping[str, K
     running = [spec for spec in specs if spec.name in kept and not kept[spec.name].is_done]
     if running:
         keys = sorted({key for spec in running for key in keys_left_out(spec, kept[spec.name].spec)})
-        without = f", nor {', '.join(keys)}" if keys else ""
+        without = f", as are these settings: {', '.join(keys)}" if keys else ""
         yield (
-            f"{few([spec.own_name for spec in running], _NAMED)}: not restarted, and still as release 0.1.0"
-            f" started it. So the services of {app} {_APART}{without}. To restart them with all of that,"
-            " write  x-together: true  at the top of the file and deploy again"
+            f"{few([spec.own_name for spec in running], _NAMED)}: not restarted, and still running as"
+            f" started by release 0.1.0. So the services of {app} {_APART}{without}. To restart them with"
+            " these features, add  x-together: true  at the top of the file and deploy again"
         )
     for spec in specs:
         if (
@@ -186,8 +186,9 @@ def _kept_warnings(app: str, specs: Sequence[WorkloadSpec], kept: Mapping[str, K
             and (lost := [*keys_left_out(spec, kept[spec.name].spec)])
         ):
             yield (
-                f"{spec.own_name} has succeeded without {', '.join(lost)}, and is not rerun. To run it with"
-                f" that:  stratoswarm stop {app}/{spec.own_name}  and deploy again"
+                f"{spec.own_name} has already succeeded without {', '.join(lost)}, and is not rerun. To"
+                f" rerun it with those settings, run  stratoswarm stop {app}/{spec.own_name}  and deploy"
+                " again"
             )
 
 
@@ -196,11 +197,12 @@ def _agent_warnings(specs: Sequence[WorkloadSpec], placed: Mapping[str, Workload
     for spec in specs:
         lost = [*keys_left_out(spec, placed[spec.name])]
         if spec.health != placed[spec.name].health:
-            lost.append("a  healthcheck  that restarts nothing")
+            lost.append("a  healthcheck  that only reports and never restarts")
         if lost:
             yield (
-                f"{spec.own_name} runs without {', '.join(lost)}: a node that it needs has too old an agent,"
-                " or does not allow that. Look:  stratoswarm nodes ls;  deploy again after an update"
+                f"{spec.own_name} runs without {', '.join(lost)}: a node that it needs does not allow that,"
+                " or has an agent that is too old. Check with  stratoswarm nodes ls  and deploy again after"
+                " updating the node"
             )
 
 
@@ -209,6 +211,7 @@ def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> I
     several = [spec.own_name for spec in specs if spec.together and spec.replicas > 1]
     if several and sum(node.state not in PAST for node in cluster.nodes.values()) > 1:
         yield (
-            f"all replicas of {few(several, _NAMED)} run on the one node of their app, and fail with it."
-            "  x-together: false  at the top of the file spreads them"
+            f"all replicas of {few(several, _NAMED)} run on the same node as the rest of their app, and go"
+            " down if that node fails. To spread them over nodes, add  x-together: false  at the top of the"
+            " file"
         )

@@ -50,8 +50,11 @@ def _with_variables(cluster: ClusterState, request: DeployRequest, specs: Sequen
         kept |= names - new.keys()
         changed |= {name for name in new if before.get(name) != new[name]}
         spelled.append(replace(spec, env=spec.env | new))
-    how = "True as true, 1.10 as 1.1 and 010 as 8. In quotation marks a value is the same everywhere"
-    texts = ((kept, "still as written, though Compose reads"), (changed, "read as by Compose, which reads"))
+    how = "True as true, 1.10 as 1.1 and 010 as 8. Put a value in quotes to keep it exactly as written"
+    texts = (
+        (kept, "the value is still passed as written, although Docker Compose reads"),
+        (changed, "the value is now read as in Docker Compose, which reads"),
+    )
     return Fitted(
         spelled, tuple(f"{few(sorted(names), _NAMED)}: {text} {how}" for names, text in texts if names)
     )
@@ -79,8 +82,8 @@ def _with_deployed_restarts(cluster: ClusterState, app: str, specs: Sequence[Wor
     if not kept:
         return Fitted([*specs])
     warning = (
-        f"{few([spec.own_name for spec in kept.values()], _NAMED)}: still restarted after a failure. From"
-        " its next change on, a service without  restart  stays failed, as under Compose.  restart:"
-        " on-failure  keeps it as it is"
+        f"{few([spec.own_name for spec in kept.values()], _NAMED)}: still restarted after a failure for now."
+        " After its next change, a service without  restart  stays failed, as in Docker Compose. To keep"
+        " restarting it, add  restart: on-failure"
     )
     return Fitted([kept.get(spec.name, spec) for spec in specs], (warning,))

@@ -82,6 +82,7 @@ def old_agent_warning(cluster: ClusterState, app: str, diffs: Sequence[Differenc
     if seat is None or seat.node is None or ORDER in cluster.features.get(seat.node.node_uid, (ORDER,)):
         return ""
     return (
-        f"the agent on {seat.node.name} ({seat.node.version}) honours the start order of {app} only at a"
-        " first start, and runs no health check of an image:  stratoswarm nodes update"
+        f"the agent on {seat.node.name} ({seat.node.version}) is too old: it follows the start order of"
+        f" {app} only at the first start, and ignores health checks defined in images. To update the agent,"
+        " run  stratoswarm nodes update"
     )

@@ -204,7 +204,7 @@ def _copies(
         paths = few([one.host_path for one in request.copies or ()], 3)
         detail = f"only an administrator can copy the data of {request.app} into {paths}"
         raise invalid_request(
-            detail, "ask an administrator to run this command; without --use-shared the volume stays"
+            detail, "ask an administrator to run this command, or omit --use-shared to keep using the volume"
         )
     return folder_copies.by_node(context.services.cluster, request.app, specs, request.copies or ())
 
@@ -324,7 +324,7 @@ async def _completed(
     is_mixed = bool(request.compose and await older_coordinator(context.services))
     told: list[str] = []
     if context.access.scope or is_mixed:
-        why = "a coordinator is too old for it" if is_mixed else domain_claims.NOT_LIMITED
+        why = "a coordinator is too old to support domains" if is_mixed else domain_claims.NOT_LIMITED
         named, told = domain_claims.without_implied(named, why)
     storable = await for_coordinators(context.services, await permitted(context, named))
     allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)
@@ -352,7 +352,10 @@ async def _completed(
             specs = [replace(spec, names=UNSET) for spec in specs]
             more = (
                 *more,
-                "while a coordinator is older, aliases and  external  networks lead to no other node",
+                (
+                    "until all coordinators are updated, aliases and  external  networks do not work across"
+                    " nodes"
+                ),
             )
         return Fitted(specs, (*told, *warnings, *more))
     return Fitted(specs, tuple(told))
@@ -392,7 +395,7 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
         faults = [f"{fault.workload}: {fault.detail}" for fault in sharing_faults(specs, request.app)]
         faults += [f"{name}: {detail}" for name, _, detail in disagreements(specs) if request.app]
     if faults:
-        raise invalid_request("; ".join(dict.fromkeys(faults)), "change that and deploy again")
+        raise invalid_request("; ".join(dict.fromkeys(faults)), "fix that and deploy again")
     return specs
 
 
@@ -544,7 +547,11 @@ def _remedy(cluster: ClusterState, spec: WorkloadSpec) -> str:
     demand = demand_of(spec)
     advice = remedy(cluster, demand, in_file=bool(spec.app)) or last_resort(cluster, demand)
     has_limits = spec.pod and (demand.resources.cpu or demand.resources.memory_mb)
-    return f"{advice}; if its limits are too high, deploy it with  --without limits" if has_limits else advice
+    return (
+        f"{advice}; if the workload's limits are too high, deploy it with  --without limits"
+        if has_limits
+        else advice
+    )
 
 
 def _starts_replicas(diff: Difference) -> bool:

@@ -93,7 +93,10 @@ def _difference(
     if (row.spec.app, row.spec.own_name) != (app, spec.own_name):
         if over:
             return Difference(Change.CREATE, spec)
-        way = f"give it another name in the file, or  stratoswarm stop {spec.name}  and deploy again"
+        way = (
+            f"give the workload another name in the file, or run  stratoswarm stop {spec.name}  and deploy"
+            " again"
+        )
         raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
     difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
@@ -104,7 +107,7 @@ def _difference(
         difference = plain if plain.change in {Change.UNCHANGED, Change.ADJUST, Change.SCALE} else difference
     if difference.change in {Change.UNCHANGED, Change.ADJUST} and has_failed(cluster, row):
         # What it lacked may be there now: an image with the same name, a file on its node.
-        return Difference(Change.CREATE, spec, None, "it failed before")
+        return Difference(Change.CREATE, spec, None, "the previous run failed")
     return difference
 
 
@@ -124,10 +127,10 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
     detail = ", ".join(filter(None, (*differs, counts)))
     goes_on = _keeps_running(before, spec)
     if goes_on and (differs or not counts) and row.rollout.phase is Phase.PAUSED and not over:
-        notice = "its paused update starts over"
+        notice = "the paused update starts over"
         return Difference(Change.UPDATE, spec, row, ", ".join(filter(None, (detail, notice))))
     if not detail:
-        return Difference(Change.UNCHANGED, spec, row, "it has ended" if over else "")
+        return Difference(Change.UNCHANGED, spec, row, "already finished" if over else "")
     # A version that waits for its window is replaced by another one that waits.
     goes_on = goes_on and row.rollout.next is None
     if goes_on and not counts:
@@ -215,7 +218,7 @@ def _together(before: WorkloadSpec, after: WorkloadSpec) -> str:
         f"starts after {_few([*new.after]) or 'nothing'}": old.after != new.after,
         f"restarts with {_few(new.restart_with) or 'nothing'} from now on": old.restart_with
         != new.restart_with,
-        "the health check of its image, if that has one": old.image_health != new.image_health,
+        "the health check defined in the image, if any": old.image_health != new.image_health,
     }
     return ", ".join(text for text, differs in texts.items() if differs)
 

@@ -29,7 +29,7 @@ def without_implied(specs: Sequence[WorkloadSpec], why: str) -> tuple[list[Workl
     """Return workloads without the domains of their labels, and a warning for each with the reason."""
     names = sorted({domain.name for spec in specs for domain in spec.domains or () if domain.implied})
     kept = [_with(spec, [one for one in spec.domains or () if not one.implied]) for spec in specs]
-    return kept, [f"{name} is left out: {why}" for name in names]
+    return kept, [f"{name} is ignored: {why}" for name in names]
 
 
 def claimed(
@@ -61,7 +61,7 @@ def claimed(
         for domain, fault in faults.items():
             if fault and not domain.implied:
                 raise invalid_request(
-                    fault, "choose another domain or path, or remove it from that workload first"
+                    fault, "choose another domain or path, or first remove the domain from that workload"
                 )
             warnings += [f"{spec.own_name} gets no domain from its labels: {fault}"] if fault else []
         # A path above a lost guard might let everybody in. The others stay, or a shorter one gets them.
@@ -91,8 +91,8 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
         for domain in row.spec.domains or ():
             if row.spec.own_name not in names and domain.name in hosts and place_of(domain) not in places:
                 yield (
-                    f"{domain.name}{domain.path.rstrip('/')} returns error 503, since {row.spec.own_name}"
-                    " has it and is stopped; --prune releases the path"
+                    f"{domain.name}{domain.path.rstrip('/')} returns error 503, because it is routed to"
+                    f" {row.spec.own_name}, which is stopped; to release the path, deploy with --prune"
                 )
 
 
@@ -100,7 +100,7 @@ def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[str]:
     """Yield a warning for each domain whose ending is nearly one for the own network."""
     for name in sorted({domain.name for spec in specs for domain in spec.domains or ()}):
         if meant := meant_local_name(name):
-            yield f"{name} counts as a public name, which needs DNS: did you mean {meant}?"
+            yield f"{name} is treated as a public domain, which needs a DNS record: did you mean {meant}?"
 
 
 def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -> None:
@@ -131,13 +131,16 @@ def refuse_regained(
     taken = {place_of(site.domain) for site in sites if row.workload_id not in site.target.workload_ids}
     for domain in spec.domains:
         if domain not in (row.spec.domains or ()) or place_of(domain) in taken:
-            detail = f"{spec.own_name} would take the domain {domain.name} back, and {NOT_LIMITED}"
+            detail = f"{spec.own_name} would reclaim the domain {domain.name}, and {NOT_LIMITED}"
             raise invalid_request(detail, "ask an administrator to do it")
 
 
 def _refuse_proxies(count: int) -> None:
     if count > 1:
-        raise invalid_request("a cluster has one proxy for domains", "stratoswarm domains on NODE  moves it")
+        raise invalid_request(
+            "a cluster can have only one proxy for domains",
+            "to move the proxy, run  stratoswarm domains on NODE",
+        )
 
 
 def _possible_versions(cluster: ClusterState, row: WorkloadRecord) -> list[WorkloadSpec]:
@@ -169,10 +172,15 @@ class _Claims:
             return f"the domain {domain.name} belongs to {owner}"
         holder, first = self._places.setdefault(place_of(domain), (spec, domain))
         if not are_alike(domain, first):
-            return f"{holder.own_name} has {domain.name}{domain.path.rstrip('/')} too, with other settings"
+            return (
+                f"{holder.own_name} also uses {domain.name}{domain.path.rstrip('/')}, with different settings"
+            )
         brought = self._brought.setdefault(domain.name, domain) if domain.certificate else domain
         if (brought.certificate, brought.key) != (domain.certificate, domain.key):
-            return f"{domain.name} has the certificate {brought.certificate}, which counts for all its paths"
+            return (
+                f"{domain.name} already uses the certificate {brought.certificate}, which applies to all its"
+                " paths"
+            )
         return ""
 
 

@@ -32,11 +32,17 @@ async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
     row, services, data = lookup.workload(context, ref), context.services, msgspec.json.encode(pasted)
     refuse_privileged(context, [row.spec])
     if len(data) > LONGEST:
-        raise invalid_request(f"a text of more than {LONGEST // 1024} kB is not kept", "keep it in a file")
+        raise invalid_request(
+            f"a file larger than {LONGEST // 1024} kB cannot be saved in the cluster",
+            "keep the file on your own machine",
+        )
     name = pasted_files.name_of(row.spec.app, row.spec.name)
     kept = await context.reader.read(pasted_files.pasted, name)
     if kept and not _is_author(context, kept) and kept.at_ms >= _deployed_ms(services.cluster, row):
-        detail = f"{name_of(kept.actor)} pasted the text of what runs, and nothing was deployed since"
+        detail = (
+            f"{name_of(kept.actor)} pasted the file that is currently deployed, and nothing has been"
+            " deployed since"
+        )
         raise invalid_request(detail, "deploy a change first, or ask an administrator")
     if services.group is not None:
         await services.group.prepare(pasted_files.FORM, ())
@@ -75,9 +81,12 @@ async def file_of(context: Context, ref: str) -> FileView:
     if kept is not None and _is_author(context, kept):
         fields = msgspec.json.decode(context.services.keys.unseal(kept.value, _ABOUT, name))
         return FileView(**fields, kept_by=name_of(kept.actor), kept_ms=kept.at_ms)
-    shown, hint = shown_name(cluster, row.spec), "change the files that it came from:  stratoswarm deploy"
+    shown, hint = (
+        shown_name(cluster, row.spec),
+        "edit the files that the workload was deployed from, then run  stratoswarm deploy",
+    )
     if row.env is not None and not is_admin:
-        raise invalid_request(f"only administrators read the variables of {shown}", hint)
+        raise invalid_request(f"only administrators can read the environment variables of {shown}", hint)
     spec = msgspec.structs.replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
     text = await asyncio.to_thread(deploy_file_of, spec)
     if text is None:

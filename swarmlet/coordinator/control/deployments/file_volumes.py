@@ -74,9 +74,10 @@ def warnings(
         lost = asked & _plain_paths(diff.spec)
         if lost and diff.change is Change.UNCHANGED and diff.row and is_over(cluster, diff.row):
             yield (
-                f"what {request.name} writes to {few(sorted(lost), 3)} is lost at its next start: it"
-                " completed under an earlier release, and is not rerun. To run it again and keep those"
-                f" files:  stratoswarm stop {diff.row.spec.app}/{diff.row.spec.own_name}  and deploy again"
+                f"files that {request.name} writes to {few(sorted(lost), 3)} are lost at its next start,"
+                " because it completed under an earlier release and is not rerun. To rerun it and keep those"
+                f" files, run  stratoswarm stop {diff.row.spec.app}/{diff.row.spec.own_name}  and deploy"
+                " again"
             )
         elif lost:
             yield why_not_kept(request.name or "", lost)
@@ -84,14 +85,14 @@ def warnings(
             volumes = (one for one in diff.spec.volumes if cluster.homes.copies(key_of(diff.spec, 0, one)))
             if earlier := new & {from_root(volume.path) for volume in volumes}:
                 yield (
-                    f"{request.name} gets its earlier data in {few(sorted(earlier), 3)} back, from when that"
-                    " was last writable"
+                    f"{request.name} gets back the data that it wrote to {few(sorted(earlier), 3)} when that"
+                    " mount was last writable"
                 )
             if new := new - earlier:
                 yield (
                     f"from this version on, files that {request.name} writes to {few(sorted(new), 3)} are"
-                    " persistent. It starts with the deployed content: what it has written there so far is"
-                    " not kept"
+                    " persistent. The service starts with the deployed content, and files that it has"
+                    " written so far are not kept"
                 )
 
 
@@ -107,15 +108,15 @@ def _listing_warnings(cluster: ClusterState, request: SubmitRequest, diff: Diffe
     copied = {file.path for file in diff.row.spec.files if not file.access} if diff.row else set()
     if lost and diff.change in _GOES_ON and all(nodes_have(cluster, spec.app, [spec], LISTINGS)):
         yield (
-            f"{request.name} continues with {few(sorted(lost), 3)} as an earlier release brought it. With"
-            " its next change :ro holds, and new files get their owners and modes"
+            f"{request.name} keeps {few(sorted(lost), 3)} as deployed by an earlier release. After the"
+            " service's next change, :ro is enforced and new files keep their owners and permissions"
         )
     elif lost:
         yield why_unlisted(request.name or "", lost)
     elif mounted := [from_root(file.path) for file in spec.files if file.access and file.path in copied]:
         yield (
-            f"{request.name} has {few(mounted, 3)} as under Docker Compose from this version on: with the"
-            " owners and modes of the disk, read-only also for root, and without what its image has there"
+            f"{request.name} now mounts {few(mounted, 3)} as Docker Compose does: with the original owners"
+            " and permissions, read-only even for root, and hiding the image's files at that path"
         )
 
 
@@ -128,8 +129,8 @@ def refuse_plain(
         files = {from_root(one.path) for one in request.volumes if one.file and one.name in brought}
         if lost := files & _plain_paths(spec):
             raise usage_error(
-                f"{request.name} would not get its data in {few(sorted(lost), 3)}: the agent of its node is"
-                " too old to keep single files",
+                f"{request.name} would not get its data in {few(sorted(lost), 3)}: the agent on its node is"
+                " too old to persist single-file mounts",
                 "stratoswarm nodes update  and try again",
             )
 

@@ -31,8 +31,8 @@ def by_node(
         ):
             detail = f"{twin.volume} would go to {twin.host_path}, and {copy.volume} to {copy.host_path}"
             raise invalid_request(
-                f"each volume needs a folder of its own, but {detail}",
-                f"give each volume one folder. {_without([copy.host_path])}",
+                f"each volume needs a separate host folder, but {detail}",
+                f"give each volume its own host folder. {_without([copy.host_path])}",
             )
         if node := _node_of(cluster, app, copy):
             _refuse_node(cluster, app, copy, node)
@@ -66,7 +66,7 @@ def _refuse_node(cluster: ClusterState, app: str, copy: FolderCopy, node: NodeRe
         others = (one.name for uid, one in cluster.nodes.items() if shares(cluster, uid, copy.host_path))
         sharing = next(others, "NODE")
         raise invalid_request(
-            f"{detail}: it is on {node.name}, which does not share {copy.host_path}",
+            f"{detail}: it is on {node.name}, which does not share the host folder {copy.host_path}",
             f"move the app first, with  stratoswarm migrate {app} --to {sharing}  {other_way}",
         )
 
@@ -81,7 +81,8 @@ def _refuse_other_nodes(
             raise invalid_request(
                 f"the data would be copied on {node.name}, but {spec.own_name} could also start on"
                 f" {few(sorted(others), 3)}, where {copy.host_path} is shared too",
-                f"give it the constraint  node.hostname == {node.name}  under deploy.placement.constraints",
+                f"pin the service with the constraint  node.hostname == {node.name}  under"
+                " deploy.placement.constraints",
             )
 
 
@@ -92,13 +93,13 @@ def conflict_refusal(node: str, conflicts: Mapping[str, Sequence[str]]) -> Swarm
         for path, names in conflicts.items()
     )
     return invalid_request(
-        f"the copy would replace files on {node} that differ from those in the app's volume: {places}. The"
-        " app continues with its volume, and restarts if it ran",
-        "to continue with the files of the volume, move those files out of the folder and deploy again."
+        f"the copy would overwrite files on {node} that differ from those in the app's volume: {places}. The"
+        " app keeps using its volume, and restarts if it was running",
+        "to use the volume's files, move the conflicting files out of the host folder and deploy again."
         f" {_without(conflicts)}",
     )
 
 
 def _without(paths: Iterable[str]) -> str:
     flags = shlex.join(word for path in paths for word in ("--no-copy", path))
-    return f"To use the folder as it is, without the data of the volume, add  {flags}"
+    return f"To use the host folder as it is, without the volume's data, add  {flags}"

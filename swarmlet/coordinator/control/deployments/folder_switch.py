@@ -22,7 +22,9 @@ async def begin(context: Context, request: DeployRequest) -> TransferList:
     if repeated := context.services.transfers.jobs.find(context.key):
         return TransferList(items=(repeated.view,))
     if request.dry_run or not request.copies:
-        raise invalid_request("this request copies nothing", "send it to  POST /v1/deployments")
+        raise invalid_request(
+            "this request has no volumes to copy", "send the request to  POST /v1/deployments"
+        )
     plan = await deploy.planned(context, request)
     await record(context, request.app, "deploy --use-shared")
     names = {row.spec.name for row in oldest_first(context.services.cluster, request.app)}
@@ -35,11 +37,11 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
     steps, cluster, request = context.services.transfers.steps, context.services.cluster, plan.request
     rows = oldest_first(cluster, request.app)
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
-    job.report(f"{request.app} stops while its data is copied")
-    async with steps.holding(replicas, "its data is copied into shared folders"):
+    job.report(f"stopping {request.app} to copy its data")
+    async with steps.holding(replicas, "its data is being copied into host folders"):
         for node_uid, copies in plan.copies.items():
             node = cluster.called(node_uid)
-            job.report(f"{node} copies the data")
+            job.report(f"copying the data on {node}")
             copied = await steps.ask(node_uid, FolderCopiesTarget(tuple(copies)), FoldersCopied)
             if copied.conflicts:
                 raise folder_copies.conflict_refusal(node, copied.conflicts)
@@ -51,4 +53,4 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
         await steps.begin_waiting(row.workload_id for row in rows if row.workload_id in cluster.workloads)
     job.warn(*view.warnings)
     job.view = replace(job.view, changes=view.items)
-    job.report("the app now uses the shared folders")
+    job.report("the app now uses the host folders")

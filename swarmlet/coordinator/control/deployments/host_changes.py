@@ -48,8 +48,8 @@ def host_warnings(
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
         if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
             yield (
-                f"the published ports of {spec.own_name} now open for IPv6 too. To keep IPv4 only, give them"
-                f" the address 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
+                f"the published ports of {spec.own_name} are now also open on IPv6. To keep them IPv4 only,"
+                f" bind them to 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
@@ -59,8 +59,9 @@ def host_warnings(
             is_left = key not in copied and (row or cluster.homes.copies(key))
             if is_left and (folder := folders.get(from_root(volume.path))):
                 yield (
-                    f"{spec.own_name} now has the folder {folder.host_path or folder.name} at {folder.path}."
-                    f" What it wrote there stays in the volume {volume.name}, and is not copied"
+                    f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
+                    f" {folder.path}. The data that it wrote to that path stays in the volume {volume.name},"
+                    " and is not copied"
                 )
     specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
     if copied or any(spec.backup for spec in specs):
@@ -71,8 +72,8 @@ def host_warnings(
         allowing = [features for features in whole.features.values() if PRIVILEGED in features]
         if allowing and all(MAPS_ROOT in features for features in allowing):
             yield (
-                "the container engine runs without root, so privileged containers get only the rights of its"
-                " user. Bluetooth and most devices need an engine that runs as root"
+                "the container engine is rootless, so privileged containers get only the permissions of the"
+                " engine's user. Bluetooth and most devices need an engine that runs as root"
             )
 
 
@@ -99,16 +100,19 @@ def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, s
     name = after.own_name
     for path, source, volume in _pairs(before, after):
         change = (
-            f"{name} had {source} in place, and without --in-place {path} is the volume {volume}:"
-            " a copy of it, or the volume of an earlier deployment"
+            f"{name} mounted {source} directly, but without --in-place, {path} becomes the volume {volume},"
+            " which holds a copy of that folder or data from an earlier deployment"
         )
-        yield change, "add --in-place. To continue with the volume:"
+        yield change, "add --in-place. Or, to switch to the volume, run"
     for _, source, volume in _pairs(after, before):
         way = (
-            "leave --in-place out. Or bring the files into the project, from the tar file of"
-            f"  stratoswarm volume backup {after.app} , then"
+            "omit --in-place. Or copy the files into the project from the tar file created by  stratoswarm"
+            f" volume backup {after.app}  and then run"
         )
-        yield f"what was written to the volume {volume} stays there, and is not in {source}", way
+        yield (
+            f"data that was written to the volume {volume} stays in that volume, and is not in {source}",
+            way,
+        )
 
 
 def _pairs(mounting: WorkloadSpec, copying: WorkloadSpec) -> Iterator[tuple[str, str, str]]:
@@ -128,8 +132,8 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
     for folder in before.folders or ():
         if folder.host_path and not folder.read_only and (volume := volumes.get(from_root(folder.path))):
             yield (
-                f"{after.own_name} gets the volume {volume} at {folder.path}, without what it wrote to the"
-                f" folder {folder.host_path}"
+                f"{after.own_name} now mounts the volume {volume} at {folder.path}, without the data that it"
+                f" wrote to the host folder {folder.host_path}"
             )
 
 
@@ -139,7 +143,7 @@ def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSp
     now = {row.spec.name: row.spec for row in oldest_first(cluster, app)} if app else {}
     for spec in specs:
         for sentence in left_folders(now.get(spec.name, spec), spec):
-            yield f"this backup is from before the switch to a shared folder, so {sentence}"
+            yield f"this backup is from before the switch to a host folder, so {sentence}"
 
 
 def refuse_going_back(now: WorkloadSpec, earlier: WorkloadSpec) -> None:
@@ -149,7 +153,7 @@ def refuse_going_back(now: WorkloadSpec, earlier: WorkloadSpec) -> None:
         SwarmletError: ``SWL-608``.
     """
     for sentence in left_folders(now, earlier):
-        hint = "write the earlier image or settings into the Compose file, and deploy that"
+        hint = "put the earlier image or settings into the Compose file, and deploy that file"
         raise invalid_request(f"in that version {sentence}", hint)
 
 
@@ -177,7 +181,8 @@ def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> I
         for path in (one.host_path for one in spec.folders or () if one.host_path and not one.read_only):
             if len(nodes := possible_nodes(cluster, specs, spec, path)) > 1:
                 yield (
-                    f"{few(nodes, 3)} share {path}, and {spec.own_name} may start on any of them. Unless that"
-                    " is the same storage, give it the constraint  node.hostname == NODE"
+                    f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on any"
+                    " of them. Unless they use the same storage, pin the service with the constraint"
+                    "  node.hostname == NODE"
                 )
                 return

@@ -38,7 +38,7 @@ def refuse_taken(cluster: ClusterState, specs: Collection[WorkloadSpec]) -> None
         for name in (name for network, name in shared_names(spec) if not network):
             if holders.setdefault(name, spec) is not spec and spec.name in replaced:
                 holder = shown_name(cluster, holders[name])
-                raise invalid_request(f"the name /{name} leads to {holder} already", "choose another name")
+                raise invalid_request(f"the name /{name} is already used by {holder}", "choose another name")
 
 
 def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[str]:
@@ -47,4 +47,4 @@ def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[str]:
     for row, name, rival in ServiceDirectory(rows).reach_of(app).missed:
         if rival is not None:
             both = f"{rival.spec.own_name} and {row.spec.own_name}"
-            yield f"{both} have the name {name}, which leads to only one of them"
+            yield f"{both} both use the name {name}, which resolves to only one of them"

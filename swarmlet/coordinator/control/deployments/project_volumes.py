@@ -52,8 +52,8 @@ def refuse_orphans(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes
     """Refuse workloads that would begin with an empty volume in place of one of their application."""
     for volume, owner, users in _orphans(cluster, specs, volumes):
         raise invalid_request(
-            f"{users[0].own_name} would not find the data of the volume {volume}, "
-            f"which is kept under the service {owner.own_name}",
+            f"{users[0].own_name} would not find the data of the volume {volume}, which is stored under the"
+            f" service {owner.own_name}",
             f"let {owner.own_name} mount {volume} in the file as before. To start empty, give the volume"
             " another name",
         )

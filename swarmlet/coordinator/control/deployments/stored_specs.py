@@ -72,7 +72,10 @@ async def sealer_for(services: Services, specs: Iterable[WorkloadSpec]) -> Seale
         await services.group.prepare(_HOST_FORM, ())
     older = await older_coordinator(services) if _with_copies(services, specs) else ""
     if older:
-        logger.warning("a command is stored with the value of a variable", extra={"older": older})
+        logger.warning(
+            "stored a command that contains a variable's value unencrypted, because a coordinator is too old",
+            extra={"older": older},
+        )
     return Sealer(services.keys, has_marks=not older)
 
 
@@ -80,8 +83,9 @@ async def unsealed_warnings(services: Services, specs: Iterable[WorkloadSpec]) -
     """Return the warning about workloads for which :func:`sealer_for` sets no marks."""
     if (names := _with_copies(services, specs)) and (older := await older_coordinator(services)):
         warning = (
-            f"the database holds values of variables unsealed where commands of {few(names, 3)} repeat them:"
-            f" the coordinator {older} is too old. Update it (stratoswarm cluster update), and change them"
+            f"the commands of {few(names, 3)} contain values of variables, which are stored unencrypted"
+            f" because the coordinator {older} is too old. Update that coordinator (stratoswarm cluster"
+            " update), and then change those values"
         )
         return (warning,)
     return ()

@@ -29,7 +29,8 @@ def refuse_apart(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
             raise usage_error(
                 f"{spec.own_name} would not find the data of all its volumes: {name} is on {node}, and"
                 f" {other_name} is on {other}",
-                f"stratoswarm migrate {workload} --to {node}  brings them together; then try again",
+                f"move the volumes to one node with  stratoswarm migrate {workload} --to {node}  and try"
+                " again",
             )
 
 
@@ -61,6 +62,6 @@ def refuse_unshared(cluster: ClusterState, specs: Sequence[WorkloadSpec], volume
             raise usage_error(
                 f"{row.spec.own_name} uses the volume {name} too, but is not in this deployment, so the"
                 " services would not share its data",
-                "deploy all services that use the volume together, or stop those that left the file with"
-                "  --prune",
+                "deploy all services that use the volume together, or use  --prune  to stop the services"
+                " that were removed from the file",
             )

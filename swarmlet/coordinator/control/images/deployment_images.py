@@ -90,7 +90,7 @@ async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull
     failed = [outcome for outcome in outcomes if outcome.failure is not None]
     # What only a file wants pulled goes on with the image that its node has.
     passed = [one for one in failed if one.errand.anew and (one.is_unasked or not pull)]
-    warnings = [f"{one.errand.spec.own_name} gets no newer image: {one.trouble}" for one in passed]
+    warnings = [f"the image of {one.errand.spec.own_name} was not updated: {one.trouble}" for one in passed]
     others = [one for one in failed if one not in passed]
     others += await survey.run([one.errand._replace(anew=False) for one in passed])
     refused = [one for one in others if one.failure is not None and (one.errand.anew or not one.may_pass)]
@@ -124,10 +124,10 @@ def _hint(outcome: Outcome) -> str:
         return "try again later, or deploy without --pull"
     if outcome.failure is not None and outcome.failure.code == Code.OTHER_PROCESSOR:
         processor, made_for = (outcome.failure.fields[name] for name in ("processor", "made_for"))
-        return f"name an image for {processor}, or ask for another node by  platform: linux/{made_for}"
+        return f"specify an image for {processor}, or select another node with  platform: linux/{made_for}"
     return (
-        "check the name and the tag; an image of this machine needs  stratoswarm image push IMAGE, "
-        "a private registry  stratoswarm secret set registry/HOST"
+        "check the image's name and tag; for a local image, run  stratoswarm image push IMAGE  and for a"
+        " private registry, run  stratoswarm secret set registry/HOST"
     )
 
 

@@ -186,7 +186,7 @@ def outcome_of(
     if failures and not (images and failures[0].is_unasked):
         return failures[0]
     if not images:
-        nobody = error(_NOT_ASKED, node=f"for {spec.own_name}", detail="none fits now")
+        nobody = error(_NOT_ASKED, node=f"for {spec.own_name}", detail="no node can run the workload now")
         return Outcome(errand, failure=nobody, may_pass=True)
     digests = _common(images.values())
     if not errand.anew or not digests:

@@ -110,7 +110,9 @@ class PullLoop:
             await self._pull(key[0], rows)
         except Exception as failure:
             is_fault = not isinstance(failure, SwarmletError)
-            logger.warning("a pull failed", extra={"app": key[0], "why": str(failure)}, exc_info=is_fault)
+            logger.warning(
+                "failed to pull an image", extra={"app": key[0], "why": str(failure)}, exc_info=is_fault
+            )
             trouble = failure.what if isinstance(failure, SwarmletError) else "see the coordinator's log"
             for row in rows:
                 self._report(row, trouble)
@@ -138,7 +140,7 @@ class PullLoop:
         await note(context, app, notes)
         diffs = [diff for diff in differences(cluster, app, changed, prune=False) if diff.change in NEW]
         if diffs:
-            logger.info("new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
+            logger.info("pulled new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
             diffs = with_dependents(cluster, app, diffs)
             found = [outcome.finding for outcome in outcomes if outcome.finding]
             ids = {diff.spec.name: secrets.token_hex(8) for diff in diffs}

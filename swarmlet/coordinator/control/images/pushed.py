@@ -39,8 +39,8 @@ async def push(context: Context, request: ImageRequest) -> ImageView:
     """Give a name to an image whose whole content is here."""
     name = short_name(request.name)
     if not is_image_name(name):
-        detail = f"an image cannot be called {request.name!r}"
-        raise invalid_request(detail, "docker tag IMAGE web, and push web")
+        detail = f"invalid image name {request.name!r}"
+        raise invalid_request(detail, "rename the image with  docker tag IMAGE web  and push it as web")
     refuse_privileged_image(context, name)
     content = context.services.content
     sizes, platforms = await asyncio.to_thread(_parts, content, request.digest, name)
@@ -96,8 +96,13 @@ async def with_other_tags(reader: Reader, view: WorkloadView) -> WorkloadView:
     )
     if not tags:
         return view
-    reason = f"nobody has pushed {spec.image}, but {', '.join(tags[:_TAGS_SHOWN])}; {view.reason}"
-    return replace(view, reason=reason, remedy=f"stop it, and name the tag:  stratoswarm run {tags[0]}")
+    reason = (
+        f"the image {spec.image} was not pushed, but these tags were: {', '.join(tags[:_TAGS_SHOWN])};"
+        f" {view.reason}"
+    )
+    return replace(
+        view, reason=reason, remedy=f"stop the workload, and run it with the tag:  stratoswarm run {tags[0]}"
+    )
 
 
 async def _image_named(context: Context, name: str) -> ImageView:
@@ -142,7 +147,7 @@ def _parts(content: Content, digest: str, name: str) -> tuple[dict[str, int], li
         raise _unusable(name, f"its manifest cannot be read: {fault}") from fault
     for part in manifest.parts():
         if content.progress_of(part.sha256) != (part.size, True):
-            raise _unusable(name, f"{part.sha256[:12]} of it was not completely uploaded")
+            raise _unusable(name, f"its part {part.sha256[:12]} was only partly uploaded")
         sizes[part.sha256] = part.size
     return sizes, platforms
 
@@ -152,9 +157,9 @@ def _read(content: Content, digest: str, name: str) -> bytes:
         with os.fdopen(content.open(digest, 0), "rb") as file:
             data = file.read(MOST_BYTES + 1)
     except FileNotFoundError:
-        raise _unusable(name, f"{digest[:12]} of it was not uploaded") from None
+        raise _unusable(name, f"its part {digest[:12]} was not uploaded") from None
     if len(data) > MOST_BYTES:
-        raise _unusable(name, f"{digest[:12]} of it is too large for what it should be")
+        raise _unusable(name, f"its part {digest[:12]} is too large")
     return data
 
 

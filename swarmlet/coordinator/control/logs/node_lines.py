@@ -23,7 +23,7 @@ async def lines(context: Context, ref: str, requested: Range) -> AsyncGenerator[
         return _kept_and_new(context, node, collecting, requested)
     node = await lookup.member(context, ref)
     if node.node_uid in context.services.cluster.features and not _sends_lines(context, node):
-        detail = f"its agent is too old for it: update swarmlet on {node.name}"
+        detail = f"the node's agent is too old for this command: update swarmlet on {node.name}"
         raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail)
     return _lines(context, node, requested, Seen())
 

@@ -33,9 +33,10 @@ async def text(
     if record is None:
         restarted = any(known.restarts for known in latest.values())
         detail = (
-            f"{row.spec.name} started again on its node, and its log has what earlier runs wrote"
+            f"{row.spec.name} restarted on the same node, so its current log already includes the earlier"
+            " runs"
             if restarted
-            else f"the cluster knows no previous run of {row.spec.name}"
+            else f"no previous run of {row.spec.name} is recorded"
         )
         raise invalid_request(detail, f"stratoswarm logs {row.spec.name}")
     return _output(context, row, record, wanted._replace(follow=False))
@@ -77,7 +78,9 @@ def earlier_one(
 
 def missing(context: Context, row: WorkloadRecord) -> SwarmletError:
     """Return the error of a workload that runs nowhere yet."""
-    detail = context.services.planning.explained(row).pending_reason or "it has no node yet"
+    detail = (
+        context.services.planning.explained(row).pending_reason or "the replica is not assigned to a node yet"
+    )
     return error(Code.NO_NODE_FITS, workload=shown_name(context.services.cluster, row.spec), reasons=detail)
 
 

@@ -234,7 +234,7 @@ class _Reading:
                 self._changed.set()
                 await asyncio.sleep(_LOOK_S)
         except UnreadableError as broken:
-            self._remark(f"{self._name(source)} tells what cannot be read: {broken}")
+            self._remark(f"{self._name(source)} sent logs that cannot be parsed: {broken}")
         finally:
             self._merge.caught_up(str(source))
             self._changed.set()
@@ -266,7 +266,7 @@ class _Reading:
             return  # without times, lines that were read already cannot be skipped
         self._seen[source] = Seen()
         if self._wanted.since_ms is not None:
-            remark = "its agent is too old to tell when lines were written: all of them are shown"
+            remark = "the node's agent is too old to report timestamps, so all lines are shown"
             self._remark(f"{self._name(source)}: {remark}")
         self._merge.caught_up(str(source))
         wanted, rest = self._wanted._replace(since_ms=None), b""

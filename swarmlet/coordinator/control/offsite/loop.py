@@ -67,7 +67,7 @@ async def _begin_copy(context: Context, row: WorkloadRecord, node: NodeRecord) -
     try:
         await trigger(context, row.workload_id)
     except SwarmletError as failure:
-        logger.warning("an off-site copy did not begin", extra={"why": failure.what})
+        logger.warning("failed to start an off-site copy", extra={"why": failure.what})
 
 
 async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) -> None:

@@ -49,7 +49,9 @@ async def status(context: Context) -> OffsiteView:
     node = copying_node(cluster, row)
     failure = (MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
     if node is None or node.state is not NodeState.READY:
-        failure = f"{node.name} is {node.state.in_words}" if node else "its node was removed"
+        failure = (
+            f"{node.name} is {node.state.in_words}" if node else "the node that made the copies was removed"
+        )
     return OffsiteView(
         on=True,
         repository=without_password(spec.env.get(REPOSITORY, "")),
@@ -98,7 +100,8 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
     if (node := copying_node(cluster, row)) is None or node.state not in HEARD_OF:
         raise invalid_request(
             "the node that makes the off-site copies is offline",
-            "start it; if it is lost, share the folder on another node and run  stratoswarm offsite on URL",
+            "start that node; if it is lost, share the host folder on another node and run  stratoswarm"
+            " offsite on URL",
         )
     before = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(request.before))
     return await submissions.submit(
@@ -110,12 +113,14 @@ def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
     """Return the node that lends the folders, or say what it lacks to run restic."""
     cluster = context.services.cluster
     if not (request.variables.get(REPOSITORY) and request.variables.get(PASSWORD)):
-        raise invalid_request(f"the variables need {REPOSITORY} and {PASSWORD}", "stratoswarm offsite on URL")
+        raise invalid_request(
+            f"the variables {REPOSITORY} and {PASSWORD} are required", "stratoswarm offsite on URL"
+        )
     node = lender_of(cluster, FetchRequest(folder=request.folder, node=request.node))
     for folder in request.also:
         if not lenders_of(cluster, folder, node.name):
             hint = f"on that node, run  swarmlet share {folder}=/PATH"
-            raise invalid_request(f"{node.name} does not share a folder named {folder}", hint)
+            raise invalid_request(f"{node.name} does not share a host folder named {folder}", hint)
     if lacking := [word for word in ("docker", "root") if word not in node.capabilities]:
         detail = f"{node.name} has to run restic in a container, as root so that it can read the backups"
         raise invalid_request(detail, f"stratoswarm nodes grant {node.name} --allow {','.join(lacking)}")

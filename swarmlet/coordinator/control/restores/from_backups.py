@@ -66,7 +66,7 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
         if failure.code != Code.TRANSFER_FAILED:
             raise
         detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
-        raise invalid_request(detail, "bring that node back, or choose another folder") from None
+        raise invalid_request(detail, "bring that node back online, or choose another host folder") from None
     steps, items = context.services.transfers.steps, []
     for name, size in (
         await steps.ask(lender.node_uid, BackupsTarget(request.folder), dict[str, int])
@@ -99,8 +99,8 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
         async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
             inside = source.summary.manifest.name
             if inside != app and request.replace and not (request.name or request.dry_run):
-                detail = f"the file is named after {app}, and has another app: {inside}"
-                raise invalid_request(detail, f"to restore that one, add  --as {inside}")
+                detail = f"the file is named after {app}, but contains a backup of {inside}"
+                raise invalid_request(detail, f"to restore that app, add  --as {inside}")
             await run(context, source, request, job)
 
     return transfers.start_job(context, f"the restore of {app}", (), work, can_cancel=True)
@@ -111,7 +111,9 @@ async def add_upload(
 ) -> UploadView:
     """Add a part of a backup of ``size`` bytes; the first part replaces an earlier upload."""
     if size is None or body.length is None or offset + body.length > size:
-        raise invalid_request("size is missing, or less than what was sent", "size=1048576")
+        raise invalid_request(
+            "the parameter size is missing, or is less than the number of bytes sent", "size=1048576"
+        )
     upload = _upload(context)
     if not offset:
         upload.begin(name, size)
@@ -179,7 +181,7 @@ async def run(
         job.report(f"{source.summary.file} can be restored")
     else:
         job.view = msgspec.structs.replace(job.view, restored=restored.name)
-        job.report(f"{source.summary.file} is in place on {few(restored.nodes, 3)}")
+        job.report(f"restored {source.summary.file} on {few(restored.nodes, 3)}")
 
 
 @dataclasses.dataclass
@@ -205,7 +207,8 @@ class _Target:
 
     def in_place(self, deployment: DeployRequest) -> DeployRequest:
         detail = (
-            f"{deployment.app} mounts folders in place, which only the command line on its machine may permit"
+            f"{deployment.app} mounts folders with --in-place, which can be allowed only from the command"
+            " line on the machine that has them"
         )
         hint = f"stratoswarm volume restore {self.source.summary.file} --folder FOLDER"
         raise error(Code.REQUEST_REFUSED, detail=detail, hint=hint, needs_client="yes")
@@ -234,7 +237,7 @@ class _Target:
     async def send(self, node: str, transfer: str, trees: Mapping[str, str]) -> None:
         steps, record = self.context.services.transfers.steps, lookup.member_named(self.context, node)
         self.begun[record.node_uid] = transfer
-        self.job.report(f"copies to {node}")
+        self.job.report(f"copying the data to {node}")
         listed = (tree for tree in self.source.summary.manifest.trees if tree.name in trees)
         sent = tuple((trees[tree.name], tree.in_engine, tree.held) for tree in listed)
         ahead = Ahead(tuple(self.owners[name] for name in trees.values() if name in self.owners), sent)

@@ -79,7 +79,7 @@ class Restore(NamedTuple):
         cluster, deployment = context.services.cluster, request.deployment
         specs = await deploy.checked_specs(context, deployment)
         if not specs:
-            raise invalid_request("the restore has no workload", "restore another backup")
+            raise invalid_request("the backup contains no workload", "restore another backup")
         file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
         owners = restore_plans.owners_of(cluster, specs, request.trees)
         claim(spec.name for spec in specs)
@@ -166,9 +166,9 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
     restored: list[str] = []
     try:
-        async with steps.holding(replicas, "its data is restored"):
+        async with steps.holding(replicas, "its data is being restored"):
             for node_uid, owners in places.items():
-                job.report(f"{cluster.called(node_uid)} writes the volumes")
+                job.report(f"writing the volumes on {cluster.called(node_uid)}")
                 install = InstallTarget(
                     checked.transfer,
                     VOLUMES,
@@ -204,7 +204,7 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
     versions = {row.workload_id: row.version for row in cluster.workloads.values()}
     changes = (replace(change, version=versions.get(change.workload_id, 0)) for change in items)
     job.view = replace(job.view, changes=tuple(changes))
-    job.report("the volumes are in place")
+    job.report("the volumes are restored")
 
 
 async def _installed(steps: Steps, node_uid: str, install: InstallTarget, job: Job) -> tuple[str, ...]:
@@ -239,15 +239,15 @@ async def _fetch_images(
             uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
         }
         for node_uid in nodes if spec.kind.needs_engine else ():
-            job.report(f"{context.services.cluster.called(node_uid)} fetches the images")
+            job.report(f"pulling the images on {context.services.cluster.called(node_uid)}")
             fetched = await fetch_image(context.services.members, node_uid, pinned)
             if fetched.failure is not None:
                 raise fetched.failure
             if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
                 job.warn(
-                    f"{spec.own_name} gets another image than the one that wrote its data: {spec.image} came"
-                    " from no registry, and names a different image on"
-                    f" {context.services.cluster.called(node_uid)}. To keep an image in backups, deploy it"
-                    " after  stratoswarm image push IMAGE"
+                    f"{spec.own_name} will run a different image than the one that wrote its data:"
+                    f" {spec.image} did not come from a registry, and refers to a different image on"
+                    f" {context.services.cluster.called(node_uid)}. To include an image in backups, run"
+                    "  stratoswarm image push IMAGE  before you deploy"
                 )
     return tuple(found)

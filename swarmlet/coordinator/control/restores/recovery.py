@@ -72,10 +72,12 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
     _refuse_present(context, node)
     wanted = lookup.member_named(context, request.to) if request.to else None
     if wanted and (reason := why_unreachable(cluster, wanted)):
-        raise invalid_request(reason, "name a node that is ready:  stratoswarm nodes ls")
+        raise invalid_request(
+            reason, "choose a node that is ready; to list the nodes, run  stratoswarm nodes ls"
+        )
     if request.folder and not lenders_of(cluster, request.folder, ""):
         raise invalid_request(
-            f"no node shares a folder named {request.folder}", "stratoswarm nodes ls -o wide"
+            f"no node shares a host folder named {request.folder}", "stratoswarm nodes ls -o wide"
         )
     apps = node_data.needing(cluster, node)
     names, asked = (
@@ -83,9 +85,9 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         {to_node_name(name) or name for name in request.apps},
     )
     if unknown := sorted(asked.difference(names)):
-        hint = f"name one of {few(names, 10)}" if names else "no app does"
+        hint = f"choose one of {few(names, 10)}" if names else "no app is waiting for that node"
         raise invalid_request(
-            f"{few(unknown, 3)} does not wait for {node.name}, so there is nothing to recover", hint
+            f"{few(unknown, 3)} is not waiting for {node.name}, so there is nothing to recover", hint
         )
     chosen = [one for one in apps if not asked or one.application.name in asked]
     work = partial(_Recovery(context, node, wanted, request).run, chosen)
@@ -98,7 +100,7 @@ def _refuse_present(context: Context, node: NodeRecord) -> None:
     if state in HEARD_OF:
         raise invalid_request(
             f"{node.name} is {state.in_words}, and only a node that is down can be recovered",
-            f"stratoswarm nodes drain {node.name}  moves its workloads with the newest data",
+            f"to move the node's workloads with their current data, run  stratoswarm nodes drain {node.name}",
         )
 
 

@@ -55,6 +55,8 @@ async def stop_lapsed(services: Services) -> None:
         try:
             view = await submissions.stop(context, lapsed)
         except SwarmletError as failure:
-            logger.warning("a workload without its client continues", extra={"why": failure.what})
+            logger.warning(
+                "failed to stop a workload whose client has disconnected", extra={"why": failure.what}
+            )
         else:
-            logger.info("a workload has lost its client, and stops", extra={"workload": view.name})
+            logger.info("stopping a workload whose client has disconnected", extra={"workload": view.name})

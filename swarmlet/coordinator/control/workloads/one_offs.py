@@ -60,9 +60,7 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
     row, cluster = lookup.workload(context, ref), context.services.cluster
     name, workload_id = shown_name(cluster, row.spec), secrets.token_hex(8)
     if not row.spec.kind.needs_engine or row.spec.one_off:
-        raise invalid_request(
-            f"{name} is not a service in a container", f"stratoswarm exec {name} -- COMMAND"
-        )
+        raise invalid_request(f"{name} is not a container service", f"stratoswarm exec {name} -- COMMAND")
     if hold := cluster.whole.holds.get(row.workload_id):
         raise invalid_request(f"{name} is busy: {hold}", "try again when that has finished")
     (service,) = await permitted(context, [cluster.whole_spec(row.workload_id)], is_repeated=True)
@@ -77,7 +75,7 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
     )
     if not fits(Assignment(workload_id * 2, workload_id, 0, 1, for_node(spec))):
         raise invalid_request(
-            f"the command is too long together with the variables of {name}", "pipe it into  sh"
+            f"the command is too long together with the variables of {name}", "pipe the command into  sh"
         )
     if context.services.group is not None:
         await context.services.group.prepare(FORM, ())  # an older coordinator would start it unattached

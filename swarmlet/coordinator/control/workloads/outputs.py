@@ -36,14 +36,20 @@ async def download(context: Context, ref: str, request: OutputsRequest) -> Upgra
     record = _ended_task(context, row, name, request)
     until_ms = record.state_since_ms + keep_s(row.spec) * 1000
     until_s = until_ms // 1000
-    node, again = cluster.nodes.get(record.node_uid), f"stratoswarm trigger {name}  runs it again"
+    node, again = (
+        cluster.nodes.get(record.node_uid),
+        f"to run the task again, use  stratoswarm trigger {name}",
+    )
     if context.now_ms() >= until_ms:
         detail = f"they expired at {instant(until_s)}"
         raise error(
-            Code.OUTPUTS_GONE, workload=name, detail=detail, hint=f"{again}; outputs_keep sets the time"
+            Code.OUTPUTS_GONE,
+            workload=name,
+            detail=detail,
+            hint=f"{again}  (outputs_keep sets how long outputs are kept)",
         )
     if node is None or node.state in PAST or record.state is AssignmentState.LOST:
-        detail = "their node has left the cluster, or was lost before the task ended"
+        detail = "the node that stored them has left the cluster, or was lost before the task finished"
         raise error(Code.OUTPUTS_GONE, workload=name, detail=detail, hint=again)
     await record_entry(context, record, row.spec.name, f"cp from {request.path}")
     target = OutputsTarget(
@@ -63,7 +69,7 @@ def _ended_task(
     record = context.services.cluster.latest(row.workload_id).get(number)
     if record is None or is_live(record):
         detail = f"task {number} has not {'run' if record is None else 'ended'}"
-        hint = f"stratoswarm logs -f {name}  follows it to its end"
+        hint = f"to follow the task until it finishes, run  stratoswarm logs -f {name}"
         raise error(Code.OUTPUT_NOT_KEPT, workload=name, path=request.path, detail=detail, hint=hint)
     return record
 

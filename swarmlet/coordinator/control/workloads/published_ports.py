@@ -73,7 +73,11 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
         if group is None or not group.others():
             return ""
         is_forwarded = place_of(port) in dict(forwarded_ports([row]))
-        return "also at the other coordinators" if is_forwarded else f"only while {group.own_name()} leads"
+        return (
+            "also at the other coordinators"
+            if is_forwarded
+            else f"only while {group.own_name()} is the leader"
+        )
 
     is_open = hosts and not is_over(services.cluster, row)
     reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""

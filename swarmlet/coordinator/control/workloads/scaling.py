@@ -79,7 +79,7 @@ def changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
         raise error(Code.WORKLOAD_NOT_FOUND, name=f"{row.spec.name} any more: it was stopped")
     if ends_by_itself(row.spec):
         name = shown_name(context.services.cluster, row.spec)
-        hint = f"stratoswarm trigger {name}  runs it again once it has ended"
+        hint = f"to run the task again after it has finished, use  stratoswarm trigger {name}"
         raise invalid_request(f"{row.spec.name} is a task, and cannot be {action}", hint)
     return row
 
@@ -96,11 +96,15 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
     row = changeable(context, ref, "scaled")
     refuse_privileged(context, [row.spec])
     if row.spec.mode in {Mode.DAEMON, Mode.SINGLETON, Mode.CRON}:
-        limit = "one on every node that fits" if row.spec.mode is Mode.DAEMON else "never more than one"
-        raise invalid_request(f"{row.spec.name} has {limit}", f"to end it:  stratoswarm stop {row.spec.name}")
+        limit = (
+            "one replica on every node that fits" if row.spec.mode is Mode.DAEMON else "at most one replica"
+        )
+        raise invalid_request(
+            f"{row.spec.name} has {limit}", f"to stop it, run:  stratoswarm stop {row.spec.name}"
+        )
     if main := main_of(context.services.cluster, row):
         name = shown_name(context.services.cluster, main.spec)
-        detail = f"{row.spec.own_name} is a sidecar, with a replica beside each of {name}"
+        detail = f"{row.spec.own_name} is a sidecar, so it always has one replica per replica of {name}"
         raise invalid_request(detail, f"stratoswarm scale {name}={replicas}")
     if replicas:
         _check_domains(context, row, row.spec, replicas)
@@ -128,9 +132,9 @@ async def exchange(
     latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
-            f"an update of {row.spec.name} is unfinished: some replicas and their volumes have version"
-            f" {next_version} already",
-            f"stratoswarm update resume {row.spec.name}  updates the remaining replicas now",
+            f"an update of {row.spec.name} is unfinished: some replicas and their volumes are already at"
+            f" version {next_version}",
+            f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.name}",
         )
     _check_domains(context, row, spec, spec.replicas)
     application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
@@ -183,7 +187,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
                 rollout, phase=Phase.ROLLING, since_ms=now_ms, failed=None, reason="", at_once=True
             )
             return resumed, row.version
-        state = "is under way" if action is UpdateAction.PAUSE else "is paused"
+        state = "is in progress" if action is UpdateAction.PAUSE else "is paused"
         raise invalid_request(
             f"no update of {row.spec.name} {state}", f"stratoswarm update status {row.spec.name}"
         )
@@ -209,7 +213,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     row = lookup.workload(context, ref)
     if ends_by_itself(row.spec):
         return await run_again(context, row)
-    row = changeable(context, ref, "run out of turn")
+    row = changeable(context, ref, "run on demand")
     schedule, cluster = row.spec.schedule, context.services.cluster
     if schedule is None:
         detail = f"{row.spec.name} has no schedule: it runs all the time"
@@ -235,7 +239,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
 
 def _who_moves(context: Context, advice: str) -> str:
     """Return the advice to move data, which a restricted user cannot follow."""
-    return f"ask an administrator, for whom  {advice}" if context.access.scope else advice
+    return f"ask an administrator {advice}" if context.access.scope else advice
 
 
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
@@ -248,25 +252,29 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         detail = (
             f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot move separately"
         )
-        hint = _who_moves(context, f"stratoswarm migrate {row.spec.app} --to {target.name}  moves all of it")
+        hint = _who_moves(
+            context, f"to move the whole app, run  stratoswarm migrate {row.spec.app} --to {target.name}"
+        )
         raise invalid_request(detail, hint)
     replica = replica_to_move(row, request.replica)
     record = cluster.latest(row.workload_id).get(replica)
     if (record is None and not stays(row)) or (record and record.node_uid == target.node_uid):
         raise invalid_request(
-            f"replica {replica} of {row.spec.name} is on {target.name} already", "nothing needs to move"
+            f"replica {replica} of {row.spec.name} is already on {target.name}", "nothing needs to move"
         )
     place = cluster.groups.find(target.node_uid)
     facts = facts_of(target) if place is None else place[1].facts
     refusal = refuse(demand_of(row.spec), target, facts, cluster.usage(target.node_uid))
     if refusal is not None:
         is_pinned = unmet(demand_of(row.spec).constraints, target) is not None
-        hint = "change its constraints and deploy it again, or " * is_pinned + "choose another node"
-        raise invalid_request(f"{target.name} cannot take {row.spec.name}: {refusal.reason}", hint)
+        hint = (
+            "change the workload's constraints and deploy it again, or " * is_pinned + "choose another node"
+        )
+        raise invalid_request(f"{target.name} cannot run {row.spec.name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
         hint = _who_moves(
-            context, f"stratoswarm migrate {row.spec.name} --to {target.name}  moves the data too"
+            context, f"to move the data too, run  stratoswarm migrate {row.spec.name} --to {target.name}"
         )
         raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)

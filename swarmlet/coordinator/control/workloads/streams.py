@@ -71,10 +71,12 @@ def _well_replica(context: Context, row: WorkloadRecord, number: int | None) -> 
     for _, record in sorted(candidates.items()):
         if is_well(record, row.spec, cluster.nodes.get(record.node_uid)):
             return record
-    subject = "no replica" if number is None else f"replica {number} is not there, or not one that"
-    raise error(
-        Code.NONE_RUNS, workload=shown_name(cluster, row.spec), detail=f"{subject} is running and healthy"
+    detail = (
+        "no replica is running and healthy"
+        if number is None
+        else f"replica {number} does not exist, or is not running and healthy"
     )
+    raise error(Code.NONE_RUNS, workload=shown_name(cluster, row.spec), detail=detail)
 
 
 async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
@@ -93,7 +95,7 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     row = _entered(context, ref)
     if not row.spec.one_off or row.created_by != context.actor:
         hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} is not a one-off task of yours", hint)
+        raise invalid_request(f"{row.spec.name} is not a one-off task that you started", hint)
     record = running(context, row, None)
     await record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
     rows, columns = request.terminal or (0, 0)
@@ -156,7 +158,7 @@ def running(context: Context, row: WorkloadRecord, number: int | None) -> Assign
         )
     numbers = f"{row.numbers[0]} to {row.numbers[-1]}" if len(row.numbers) > 1 else "0"
     unknown = f"there is no replica {number}, only {numbers}"
-    not_running = "no replica of it runs" if number is None else f"replica {number} does not run"
+    not_running = "no replica is running" if number is None else f"replica {number} is not running"
     raise error(
         Code.NONE_RUNS,
         workload=shown_name(cluster, row.spec),

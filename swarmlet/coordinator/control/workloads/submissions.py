@@ -70,7 +70,9 @@ def refuse_hidden_name(context: Context, name: str) -> None:
     )
     if any(not is_over(cluster.whole, row) for row in hidden):
         raise error(
-            Code.NAME_TAKEN, name=name, instead="choose another name: all users share one set of names"
+            Code.NAME_TAKEN,
+            name=name,
+            instead="choose another name: workload names must be unique across all users",
         )
 
 
@@ -134,7 +136,7 @@ async def lost_image(context: Context, spec: WorkloadSpec) -> str:
     pushed = pushed_images(spec)
     stored = {image.digest for image in await context.reader.read(queries.images)} if pushed else set()
     lost = next((name for name, image in pushed.items() if image.digest not in stored), "")
-    return lost and f"ran an image {lost} that was replaced or removed since"
+    return lost and f"used the image {lost}, which has since been replaced or removed"
 
 
 async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
@@ -148,7 +150,7 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
     services = context.services
     if row.spec.one_off:
         hint = f"stratoswarm run --like {row.spec.one_off.of} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} ran only for one client, which has disconnected", hint)
+        raise invalid_request(f"{row.spec.name} was a one-off task for a client that has disconnected", hint)
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])

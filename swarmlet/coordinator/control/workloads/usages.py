@@ -56,7 +56,9 @@ async def measure(context: Context, rows: Iterable[WorkloadRecord]) -> UsageList
             return
         except (TimeoutError, msgspec.MsgspecError, UnicodeDecodeError) as failure:
             silent[node] = (
-                "it does not answer" if isinstance(failure, TimeoutError) else "its answer is damaged"
+                "the node does not respond"
+                if isinstance(failure, TimeoutError)
+                else "the node sent an invalid response"
             )
             return
         used = {replica.assignment_id: replica for replica in node_usage.replicas}

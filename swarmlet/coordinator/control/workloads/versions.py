@@ -56,10 +56,10 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
     """
     row, services = scaling.changeable(context, ref, "rolled back"), context.services
     name = shown_name(services.cluster, row.spec)
-    subject, hint = f"version {request.version} of {name}", "deploy it from its files again"
+    subject, hint = f"version {request.version} of {name}", "deploy that version again from its files"
     kept = {revision.record.version: revision.record for revision in await _kept(context, row)}
     if request.version not in kept:
-        raise invalid_request(f"{subject} is not kept", f"stratoswarm update history {name}")
+        raise invalid_request(f"{subject} is not in the update history", f"stratoswarm update history {name}")
     record = kept[request.version]
     await permitted(context, [whole_spec(services.keys, record)], is_repeated=True)
     if obstacle := await lost_image(context, record.spec):

@@ -82,11 +82,11 @@ def type_faults(holder: dict[str, Any], path: str = "") -> Iterator[Remark]:
         place = f"{path}.{name}" if path else name
         wanted = _MAP if place.endswith(_BACKEND_PORT) else _type_of(name)
         if not _fits(value, wanted):
-            yield Remark(place, f"it has to be {wanted}")
+            yield Remark(place, f"must be {wanted}")
         elif _has_any_keys(name, value):
             kind = _VALUES.get(name, _TEXT)
             faulty = (key for key, part in value.items() if not _fits(part, kind))
-            yield from (Remark(f"{place}.{key}", f"it has to be {kind}") for key in faulty)
+            yield from (Remark(f"{place}.{key}", f"must be {kind}") for key in faulty)
         elif isinstance(value, list):
             yield from _item_faults(value, place, _ITEMS.get(name, ""))
         elif isinstance(value, dict) and name != "fieldsV1":
@@ -134,7 +134,7 @@ def _has_any_keys(name: str, value: dict[str, Any]) -> bool:
 def _item_faults(items: list[Any], path: str, wanted: str) -> Iterator[Remark]:
     for index, item in enumerate(items):
         if not _fits(item, wanted):
-            yield Remark(f"{path}[{index}]", f"it has to be {wanted}")
+            yield Remark(f"{path}[{index}]", f"must be {wanted}")
         elif isinstance(item, dict):
             yield from type_faults(item, f"{path}[{index}]")
 

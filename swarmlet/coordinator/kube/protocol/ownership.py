@@ -149,7 +149,7 @@ def _merged(live: Any, wanted: Any, parent: str, field: str) -> Any:
     children, key = _children(wanted, parent, field), merge_key(parent, field)
     if children is None:
         if key and isinstance(wanted, list):
-            raise PatchError(f"each item of {field} needs its {key}")
+            raise PatchError(f"each item of {field} must have the field {key}")
         return wanted
     existing = _children(live, parent, field) if type(live) is type(wanted) else None
     parts = {step: part for step, (_, _, part) in (existing or {}).items()}

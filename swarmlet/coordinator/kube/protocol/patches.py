@@ -116,7 +116,7 @@ def json_patch(target: Any, operations: Any) -> Any:
         PatchError: An operation is malformed, names a place that does not exist, or is a test that fails.
     """
     if not isinstance(operations, list) or len(operations) > MOST_OPERATIONS:
-        raise PatchError(f"a JSON patch is a list of at most {MOST_OPERATIONS} operations")
+        raise PatchError(f"a JSON patch must be a list of at most {MOST_OPERATIONS} operations")
     target, values, size = msgspec.to_builtins(target), 0, 0  # a copy, which the operations change
     for operation in operations:
         _check_form(operation)
@@ -145,15 +145,15 @@ def _check_copied(values: int, size: int) -> None:
 
 def _check_form(operation: object) -> None:
     if not isinstance(operation, dict):
-        raise PatchError("each operation of a JSON patch is an object with  op  and  path")
+        raise PatchError("each operation of a JSON patch must be an object with  op  and  path")
     verb = operation.get("op")
     if not isinstance(verb, str) or verb not in _POINTERS:
-        raise PatchError("op  may be add, remove, replace, move, copy or test")
+        raise PatchError("op  must be add, remove, replace, move, copy or test")
     if verb in {"add", "replace", "test"} and "value" not in operation:
         raise PatchError(f"the operation {verb} needs a  value")
     for pointer in map(operation.get, _POINTERS[verb]):
         if not isinstance(pointer, str) or pointer[:1] not in {"", "/"}:
-            raise PatchError("a path of a JSON patch begins with /")
+            raise PatchError("a path in a JSON patch must begin with /")
         if pointer.count("/") > MOST_DEPTH:
             raise PatchError(f"a path has more than {MOST_DEPTH} levels")
 
@@ -171,7 +171,7 @@ def strategic_patch(target: Any, patch: Any, field: str = "") -> Any:
         return patch
     directive = patch.get("$patch", "merge")
     if directive not in ("merge", "replace", "delete"):
-        raise PatchError("$patch  may be merge, replace or delete")
+        raise PatchError("$patch  must be merge, replace or delete")
     merged = dict(target) if isinstance(target, dict) and directive == "merge" else {}
     if "$retainKeys" in patch:
         retained = {name for name in _list(patch, "$retainKeys") if isinstance(name, str)}
@@ -191,7 +191,7 @@ def strategic_patch(target: Any, patch: Any, field: str = "") -> Any:
 def _list(patch: dict[str, Any], name: str) -> list[Any]:
     value = patch[name]
     if not isinstance(value, list):
-        raise PatchError(f"{name[:80]}  is a list")
+        raise PatchError(f"{name[:80]}  must be a list")
     return value
 
 
@@ -204,7 +204,7 @@ def _merged_list(target: Any, patch: list[Any], parent: str, field: str) -> list
     if key is None:
         return patch
     if not all(isinstance(item, dict) and key in item for item in patch):
-        raise PatchError(f"each item of {field} needs its {key}")
+        raise PatchError(f"each item of {field} must have the field {key}")
     deleted = {_identity(item, key) for item in patch if item.get("$patch") == "delete"}
     items = [item for item in items if _identity(item, key) not in deleted]
     unmatched: dict[str, list[int]] = {}

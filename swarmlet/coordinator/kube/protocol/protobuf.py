@@ -120,7 +120,7 @@ def decode(body: bytes) -> dict[str, Any]:
         ProtobufError: The body is damaged, or has a kind or a field that no table knows.
     """
     if not body.startswith(_MAGIC):
-        raise ProtobufError("it does not begin as protobuf of Kubernetes does")
+        raise ProtobufError("the body does not start with the Kubernetes protobuf header")
     budget = iter(range(_MOST_FIELDS))
     envelope = _message("Envelope", body[len(_MAGIC) :], budget)
     kind, raw = envelope.get("kind", ""), envelope.pop("raw", b"")
@@ -128,7 +128,7 @@ def decode(body: bytes) -> dict[str, Any]:
         metadata = _value("Meta", dict(_fields(raw, budget)).get(1, b""), budget)
         return envelope | {"metadata": metadata}
     if kind not in _MESSAGES or kind == "Envelope":
-        raise ProtobufError(f"the kind {kind[:63]} is not read from protobuf")
+        raise ProtobufError(f"the kind {kind[:63]} is not supported in protobuf")
     return _message(kind, raw, budget) | envelope
 
 
@@ -145,14 +145,14 @@ def _varint(data: bytes, at: int) -> tuple[int, int]:
         number |= (byte & 0x7F) << (7 * index)
         if byte < 0x80:
             return number & (2**64 - 1), at + index + 1
-    raise ProtobufError("a number in it has no end")
+    raise ProtobufError("the body contains a truncated number")
 
 
 def _fields(data: bytes, budget: Iterator[int]) -> Iterator[tuple[int, int | bytes]]:
     at = 0
     while at < len(data):
         if next(budget, None) is None:
-            raise ProtobufError(f"it has more than {_MOST_FIELDS} fields")
+            raise ProtobufError(f"the body has more than {_MOST_FIELDS} fields")
         tag, at = _varint(data, at)
         number, at = _varint(data, at)
         if tag & 7 == 0:
@@ -161,7 +161,7 @@ def _fields(data: bytes, budget: Iterator[int]) -> Iterator[tuple[int, int | byt
             yield tag >> 3, data[at : at + number]
             at += number
         else:
-            raise ProtobufError("a field in it is cut off, or has an unknown encoding")
+            raise ProtobufError("a field is truncated, or has an unknown encoding")
 
 
 def _message(message: str, data: bytes, budget: Iterator[int]) -> dict[str, Any]:
@@ -169,7 +169,7 @@ def _message(message: str, data: bytes, budget: Iterator[int]) -> dict[str, Any]
     for number, raw in _fields(data, budget):
         name, kind = _rows(message).get(number, ("-", ""))
         if not kind and raw:
-            raise ProtobufError(f"field {number} of its {message} is not read from protobuf")
+            raise ProtobufError(f"field {number} of {message} is not supported in protobuf")
         if name == "-":
             continue
         if kind[0] == "[":
@@ -187,14 +187,14 @@ def _message(message: str, data: bytes, budget: Iterator[int]) -> dict[str, Any]
 
 def _value(kind: str, raw: int | bytes, budget: Iterator[int]) -> Any:
     if isinstance(raw, int) is not kind.startswith(("int", "bool")):
-        raise ProtobufError("a field in it has another type than its number says")
+        raise ProtobufError("a field has the wrong type for its field number")
     if isinstance(raw, int):
         return bool(raw) if kind.startswith("bool") else raw - (raw >> 63 << 64)
     if kind == "text":
         try:
             return raw.decode()
         except UnicodeDecodeError:
-            raise ProtobufError("a string in it is not UTF-8") from None
+            raise ProtobufError("a string is not valid UTF-8") from None
     if kind in {"raw", "bytes"}:
         return raw if kind == "raw" else base64.b64encode(raw).decode()
     if kind in {"either", "quantity"}:

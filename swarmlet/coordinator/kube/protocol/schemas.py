@@ -109,13 +109,16 @@ _PLAIN: Final[dict[str, Object]] = {
     "texts": {"type": "object", "additionalProperties": {"type": "string"}},
 }
 _VIEWS: Final = {
-    "Node": "A device of the cluster. Its labels can be changed, and it can be cordoned and drained.",
-    "Event": "Something that happened to a node, the last step of a pod, or an obstacle of a workload.",
+    "Node": "A node of the cluster. Its labels can be changed, and it can be cordoned and drained.",
+    "Event": (
+        "Something that happened to a node, the latest state change of a pod, or the reason why a workload"
+        " is blocked."
+    ),
     "ControllerRevision": "A version of a StatefulSet or a DaemonSet.",
 }
 _EFFECTS: Final = {
     Effect.KEPT: "In Swarmlet: {}.",
-    Effect.WARNED: "Left out with a warning: {}.",
+    Effect.WARNED: "Ignored with a warning: {}.",
     Effect.REFUSED: "Refused: {}.",
     Effect.SILENT: "Accepted.",
 }

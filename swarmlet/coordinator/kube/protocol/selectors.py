@@ -68,9 +68,7 @@ def _terms(pattern: re.Pattern[str], text: str, example: str) -> list[re.Match[s
     while at < len(text):
         term = pattern.match(text, at) if len(text) <= _LONGEST else None
         if term is None:
-            raise bad_request(
-                f"the selector cannot be read at {text[at : at + 40]!r}: write it as  {example}"
-            )
+            raise bad_request(f"invalid selector at {text[at : at + 40]!r}: use the form  {example}")
         terms.append(term)
         at = term.end()
     return terms
@@ -80,7 +78,9 @@ def _label_test(term: re.Match[str]) -> Callable[[Object], bool]:
     key, sign = term["absent"] or term["key"], term["sign"] or term["word"]
     values = [value.strip() for value in (term["value"] or term["values"] or "").split(",")]
     if sign in {"<", ">"} and _number(values[0]) is None:
-        raise bad_request(f"the selector compares {key} with {values[0][:40]!r}: write a whole number")
+        raise bad_request(
+            f"the selector compares {key} with {values[0][:40]!r}, which must be a whole number"
+        )
 
     def test(view: Object) -> bool:
         label = mapping(view, "metadata", "labels").get(key)
@@ -101,7 +101,9 @@ def _number(text: str) -> int | None:
 def _field_test(kind: str, field: str, value: str, *, is_equal: bool) -> Callable[[Object], bool]:
     known = ["metadata.name", "metadata.namespace", *_FIELDS.get(kind, "").split()]
     if field not in known:
-        raise bad_request(f"the field {field[:60]} does not select a {kind}; these do: {', '.join(known)}")
+        raise bad_request(
+            f"the field {field[:60]} cannot be used to select a {kind}; supported fields: {', '.join(known)}"
+        )
     path = _PATHS.get(field, field).split(".")
 
     def test(view: Object) -> bool:

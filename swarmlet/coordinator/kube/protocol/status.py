@@ -29,7 +29,7 @@ _REASONS: Final = {
 }
 #: Next steps that differ for users of kubectl.
 _NEXT: Final = {
-    Code.UNKNOWN_TOKEN: "get a new token where the cluster is administered:  stratoswarm kubeconfig"
+    Code.UNKNOWN_TOKEN: "to get a new token, run this on the admin's machine:  stratoswarm kubeconfig"
 }
 
 

@@ -142,7 +142,9 @@ async def attach(request: web.Request, context: Context, container: Located) -> 
     """
     protocol = agreed_protocol(request, (_V5, _V4), (_V4,))
     if Channel.STDIN in _wanted(request):
-        raise invalid_request("a replica has no input to attach to", "kubectl exec -it POD -- sh")
+        raise invalid_request(
+            "attaching to a replica's standard input is not supported", "kubectl exec -it POD -- sh"
+        )
 
     async def output() -> AsyncGenerator[tuple[Part, bytes], None]:
         async with contextlib.aclosing(new_output(context, container)) as texts:

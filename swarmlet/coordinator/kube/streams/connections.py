@@ -49,7 +49,9 @@ def agreed_protocol(request: web.Request, websocket: Collection[str], spdy: Coll
     for protocol in known:
         if protocol in offered:
             return protocol
-    detail = f"it needs a WebSocket with {' or '.join(websocket)}, or {_SPDY} with {' or '.join(spdy)}"
+    detail = (
+        f"this request needs a WebSocket with {' or '.join(websocket)}, or {_SPDY} with {' or '.join(spdy)}"
+    )
     raise invalid_request(detail, "use kubectl 1.20 or newer")
 
 

@@ -21,7 +21,8 @@ from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.log_lines import PARTS, Line, LineKind, Range, Reader, beginning_of
 
 ENDED_BY_STOP: Final = (
-    "the coordinator is stopping or handing over, and the pod keeps running; run the command again"
+    "the coordinator is stopping or handing over to another leader, and the pod keeps running; run the"
+    " command again"
 )
 _MOST: Final = 1 << 40
 _REMARKS: Final = frozenset({LineKind.NOTE, LineKind.ASIDE})
@@ -38,7 +39,9 @@ def _range_of(query: Query, now_ms: int) -> Range:
         try:
             since_ms = max(0, int(datetime.fromisoformat(query["sinceTime"]).timestamp() * 1000))
         except (ValueError, OverflowError):
-            raise invalid_request("sinceTime is not a time", "--since-time 2026-01-31T12:00:00Z") from None
+            raise invalid_request(
+                "sinceTime is not a valid timestamp", "--since-time 2026-01-31T12:00:00Z"
+            ) from None
     return Range(follow, tail, since_ms)
 
 

@@ -111,7 +111,7 @@ class _SpdyForwards:
 
     def _open(self, frame: spdy.Opened) -> None:
         if frame.stream in self._tasks or len(self._error_streams) > _MOST_CONNECTIONS:
-            raise ValueError("streams that make no pairs")
+            raise ValueError("the port-forward streams do not form pairs")
         request_id = frame.headers.get("requestid", "")
         if frame.headers.get("streamtype") == "error":
             self._error_streams[request_id] = frame.stream

@@ -22,7 +22,7 @@ def ingress_view(key: Key, record: Record, hosts: Iterable[str]) -> Object:
     view = stored_view(key, record)
     if not is_left_out(key, record):
         return view | {"status": {"loadBalancer": load_balancer(hosts)}}
-    why = "it was deployed with  --without Ingress:  deploy it again without that"
+    why = "the Ingress was deployed with  --without Ingress:  deploy it again without that option"
     annotations = {**mapping(view, "metadata", "annotations"), NO_EFFECT: why}
     return view | {
         "metadata": view["metadata"] | {"annotations": annotations},

@@ -33,7 +33,7 @@ def failure_of(row: WorkloadRecord) -> str:
 def trouble_of(row: WorkloadRecord) -> str:
     """Return why the newest version of a workload failed, or why a node cannot start it."""
     is_hindered = row.rollout.active and row.rollout.obstacle is Obstacle.TROUBLE
-    return f"version {row.version} waits: {row.rollout.why}" if is_hindered else failure_of(row)
+    return f"version {row.version} is waiting: {row.rollout.why}" if is_hindered else failure_of(row)
 
 
 def warning_about(view: Object) -> str:

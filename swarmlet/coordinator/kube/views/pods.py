@@ -218,7 +218,7 @@ def _why(owner: Owner, records: list[AssignmentRecord]) -> str:
     reasons = [record.reason for record in records if record.reason]
     running = (record for record in records if record.state is AssignmentState.RUNNING and not record.stop)
     if not reasons and not all(_is_ready(owner.cluster, record) for record in running):
-        return "it has not passed its health check yet"
+        return "the container has not passed its health check yet"
     return "; ".join(reasons)
 
 

@@ -72,7 +72,7 @@ def metadata_of(body: object) -> Object:
     """
     metadata = body.get("metadata") if isinstance(body, dict) else None
     if not isinstance(metadata, dict):
-        raise bad_request("the body is no object with  metadata")
+        raise bad_request("the body must be an object with  metadata")
     return metadata
 
 
@@ -86,7 +86,9 @@ def manifest_of(key: Key, body: Object) -> Object:
     identity = {"name": key.name} | ({"namespace": key.namespace} if resource.is_namespaced else {})
     for name, value in (*identity.items(), ("kind", key.kind)):
         if ((body if name == "kind" else given).get(name) or value) != value:
-            raise bad_request(f"the object has another {name} than its path, {value!r}: that never changes")
+            raise bad_request(
+                f"the object's {name} must match the request path ({value!r}), and cannot be changed"
+            )
     metadata = {name: part for name, part in given.items() if name not in {*_SET_BY_SERVER, "namespace"}}
     manifest: Object = _without_nulls(body | {"metadata": metadata | identity, "status": None})
     # Of kinds without an effect only ``metadata`` is read here, and their fields may have other types.
@@ -173,7 +175,9 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
     for place, variable in _variables(manifest):
         if variable.get("value") == HIDDEN:
             if earlier.get(place) is None:
-                sentence = f"the variable {variable.get('name')} has the value {HIDDEN}: write its value"
+                sentence = (
+                    f"the variable {variable.get('name')} has the placeholder {HIDDEN}: set its real value"
+                )
                 raise invalid(key, [Remark("spec", sentence)])
             variable["value"] = earlier[place]
     pod = mapping(template_in(before), "spec")
@@ -183,7 +187,9 @@ def restore_hidden(key: Key, manifest: Object, before: Object) -> None:
         if (name := container.get("name")) in whole and shown[name] != whole[name]:
             container.update(_restored(container, shown[name], whole[name]))
         if words_of(container).count(HIDDEN) > words_of(whole.get(name)).count(HIDDEN):
-            raise invalid(key, [Remark("spec", f"a word of {name} is {HIDDEN}: write its value")])
+            raise invalid(
+                key, [Remark("spec", f"an item of {name} is the placeholder {HIDDEN}: set its real value")]
+            )
     # Many variables and words may stand for one long value, which they share until the object is encoded.
     try:
         _, size = check_size(manifest)

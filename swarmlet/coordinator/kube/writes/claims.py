@@ -20,6 +20,6 @@ async def delete_claim(kube: KubeCall) -> web.Response:
     key = mirror.key_for(kube.resource, kube.namespace, kube.name)
     command = dig(await mirror.find(kube.context, key), "metadata", "annotations", DESTROY)
     if command and key not in await records_of(kube.context):
-        message = f"kubectl destroys no data: once no pod uses {key.name},  {command}  destroys it"
+        message = f"kubectl cannot delete data: once no pod uses {key.name}, delete it with  {command}"
         raise StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
     return await handlers.delete(kube)

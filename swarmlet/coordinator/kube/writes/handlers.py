@@ -51,7 +51,7 @@ def patched(kube: KubeCall, target: Object, patch: object) -> Object:
         StatusError: The patch has an unknown type, or does not fit the object.
     """
     if kube.request.content_type not in _PATCHES:
-        message = f"a patch of this has one of the types {', '.join(_PATCHES)}"
+        message = f"the patch must have one of these types: {', '.join(_PATCHES)}"
         raise StatusError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, message)
     try:
         result: Object = _PATCHES[kube.request.content_type](target, patch)
@@ -118,7 +118,9 @@ async def create(kube: KubeCall) -> web.Response:
         or kube.name
         or (kube.resource.is_namespaced and not kube.namespace)
     ):
-        raise bad_request("a new object has  metadata.name, and is sent to the collection of its namespace")
+        raise bad_request(
+            "a new object must have  metadata.name, and be sent to the collection of its namespace"
+        )
     key = _key(kube, name[:300])
 
     async def stage(change: ObjectChange) -> None:
@@ -226,7 +228,7 @@ async def _check_deletion(change: ObjectChange, options: object) -> None:
             await change.check(preconditions)
     match options:
         case {"propagationPolicy": "Orphan"} | {"orphanDependents": True} if change.rows:
-            raise bad_request("replicas end with their workload: leave  --cascade  out")
+            raise bad_request("replicas are always deleted with their workload: omit  --cascade")
 
 
 def success(kube: KubeCall, uid: str) -> Object:

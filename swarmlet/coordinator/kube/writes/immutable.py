@@ -17,7 +17,7 @@ async def refuse_immutable(context: Context, key: Key, before: Object, after: Ob
     if key.kind not in {"ConfigMap", "Secret"} or before.get("immutable") is not True:
         return
     if after.get("immutable") is not True or not await _has_same_values(context, key, before, after):
-        sentence = "the object never changes: delete it and create it again, or make one with another name"
+        sentence = "the object is immutable: delete it and create it again, or create one with another name"
         raise invalid(key, [Remark("immutable", sentence)])
 
 

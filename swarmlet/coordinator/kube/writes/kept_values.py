@@ -60,7 +60,7 @@ def exposing(before: Object, after: Object, configs: Configs, known: AbstractSet
     hidden, staying = values_in(before) - known, values_in(after)
     words = {*words_of(template_in(after).get("spec"))} - known
     if has_copy("\0".join(words), hidden - staying):
-        return "a variable whose value a command has too"
+        return "a variable whose value also appears in a command"
     return changed_program(before, after, configs, configs) if hidden & staying else ""
 
 

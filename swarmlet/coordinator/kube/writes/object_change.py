@@ -83,7 +83,9 @@ class ObjectChange:
         staging.sent = frozenset(kept_values.texts_in(body))
         for name, text in secret_values.sent_values(body).items() if key.kind == "Secret" else ():
             if not text and await secret_values.has_value(context, key, stored.get(key), name):
-                staging.warnings.append(f"{name} is empty, which keeps its value: remove the key to end that")
+                staging.warnings.append(
+                    f"{name} is empty, so its previous value is kept: to delete the value, remove the key"
+                )
         return cls(staging, key, stored, live, owner.rows if owner else ())
 
     @property
@@ -201,7 +203,10 @@ class ObjectChange:
         if key.kind == "Secret":
             manifest = secret_values.with_kept_values(manifest, before)
         if self.live and key.kind in WORKLOAD_KINDS and not (self.rows or self._record):
-            sentence = "it is made from a template: change spec.template of its workload, by  kubectl edit"
+            sentence = (
+                "the object is generated from a template: change spec.template of its workload with  kubectl"
+                " edit"
+            )
             field = "spec" if manifest.get("spec") != before.get("spec") else "metadata"
             raise bodies.invalid(key, [Remark(field, sentence)])
         if key.kind in WORKLOAD_KINDS and not (has_run or kept_values.may_read(self._context.access)):
@@ -214,9 +219,7 @@ class ObjectChange:
             raise error(Code.OUTSIDE_THE_SCOPE, user=self._context.access.shown, scope=scope)
         else:
             if self.is_unmanaged:
-                staging.warnings.append(
-                    f"{key} was deployed by other means, and is what this manifest says now"
-                )
+                staging.warnings.append(f"{key} was not deployed with kubectl, and now follows this manifest")
             await Reconciler(staging, self._stored, key).store(manifest, self.rows)
             await self._follow_service(manifest)
         self.result = self._predicted(
@@ -232,7 +235,7 @@ class ObjectChange:
         for spec in (cluster.whole_spec(row.workload_id, row.rollout.next) for row in self.rows if is_edit):
             gone = kept_values.values_in(before) - kept_values.values_in(after) - known
             if gone & copied_values(spec):
-                part = part or "a variable whose value a command has too"
+                part = part or "a variable whose value also appears in a command"
             if {value for step in steps_of(spec) for value in step.env.values() if value} - known:
                 part = part or kept_values.changed_program(before, after, configs, configs)
         if part:
@@ -305,5 +308,5 @@ def _conflict(conflicts: Sequence[tuple[str, str]]) -> StatusError:
         for manager, field in conflicts
     ]
     named = "; ".join(f"{manager} has set {field}" for manager, field in conflicts[:20])
-    message = f"{named}: leave that out, or add  --force-conflicts"
+    message = f"{named}: remove those fields from the manifest, or add  --force-conflicts"
     return StatusError(HTTPStatus.CONFLICT, message, details={"causes": causes})

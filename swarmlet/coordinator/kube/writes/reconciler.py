@@ -49,7 +49,7 @@ from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import ends_by_itself
 
 #: Why an object waits whose first deployment was tried, and is still to be made.
-HELD: Final = ("starts in a moment, with the objects that follow it",)
+HELD: Final = ("starts in a moment, together with the objects that are applied after it",)
 
 
 def is_restarted(before: Object, after: Object) -> bool:
@@ -251,7 +251,9 @@ class Reconciler:
         readable = {name: version for name, version in record.readable.items() if name in keys.values()}
         values = {name: text for name, text in record.values.items() if name in keys.values()}
         if values and manifest.get("type") != HELM_RELEASE:
-            raise invalid(key, [Remark("type", "it never changes: delete the Secret, and create another")])
+            raise invalid(
+                key, [Remark("type", "the type is immutable: delete the Secret, and create a new one")]
+            )
         for name, value in result.secrets.items():
             if manifest.get("type") == HELM_RELEASE:
                 values[keys[name]] = base64.b64encode(value).decode()
@@ -308,18 +310,25 @@ class Reconciler:
     def _waits(self, key: Key, member: _Member) -> tuple[str, ...]:
         if key.kind == "Job" and member.result.is_idle:
             if member.rows and key == self._subject:
-                raise invalid(key, [Remark("spec", "a Job that has begun cannot be suspended: delete it")])
-            return ("spec: waits while it is suspended, or asks for no pods",)
+                raise invalid(
+                    key, [Remark("spec", "a Job that has started cannot be suspended: delete it instead")]
+                )
+            return ("spec: does not start while it is suspended or requests no pods",)
         is_new = member.result.is_ready and member.digest != member.record.deployed
         if is_new and is_paused(member.record.manifest):
-            return (f"spec.paused: changes wait until  kubectl rollout resume deploy/{key.name}",)
+            return (
+                (
+                    "spec.paused: changes are not applied until you run  kubectl rollout resume"
+                    f" deploy/{key.name}"
+                ),
+            )
         return tuple(map(str, (*member.result.refusals, *member.result.waits)))
 
     def _set_waits(self, key: Key, waits: tuple[str, ...]) -> None:
         record = self._members[key].record
         self._staging.records[key] = replace(record, waits=waits)
         if waits and waits != HELD and record.waits in {(), HELD} and key != self._subject:
-            self._staging.warnings.append(f"{key} stays as it is: {waits[0]}")
+            self._staging.warnings.append(f"{key} is left unchanged: {waits[0]}")
 
     def _app(self, member: _Member) -> str:
         return member.rows[0].spec.app if member.rows else app_of(self._subject.namespace)
@@ -380,7 +389,10 @@ class Reconciler:
         for key, member in members.items():
             new_names = set(_names(member)) - {row.spec.own_name for row in member.rows}
             for name in new_names & {row.spec.own_name for row in rows}:
-                message = f"{key} would be the workload {name}, which exists: delete that, or rename this"
+                message = (
+                    f"{key} needs the workload name {name}, which is in use: delete that workload, or rename"
+                    " this object"
+                )
                 raise StatusError(HTTPStatus.CONFLICT, message, "AlreadyExists")
 
     def _counts(self, key: Key) -> Iterator[tuple[str, int]]:
@@ -433,7 +445,7 @@ def _while_paused(member: _Member, record: Record) -> Iterator[str]:
     """Yield what waits in a paused object, and what does not."""
     yield from record.waits if member.result.is_ready and record.waits != HELD else ()
     for row in (row for row in member.rows if row.rollout.phase in EXCHANGING):
-        yield f"the update that has begun continues:  stratoswarm update pause {row.spec.name}  holds it"
+        yield f"the update in progress continues; to pause it, run  stratoswarm update pause {row.spec.name}"
 
 
 def _is_scalable(row: WorkloadRecord) -> bool:

@@ -18,7 +18,7 @@ from swarmlet.manifests.kubernetes.names import DEFAULT, Key, namespace_of, secr
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
 
-_DESTROY = "stratoswarm volume ls  shows it,  stratoswarm volume rm  destroys it"
+_DESTROY = "list the volumes with  stratoswarm volume ls  and delete them with  stratoswarm volume rm"
 _RECENT_MS = 60_000
 #: When objects were deleted with their namespace.
 _taken_along: weakref.WeakKeyDictionary[ClusterState, dict[Key, int]] = weakref.WeakKeyDictionary()
@@ -36,7 +36,7 @@ async def remove(
         await _remove_namespace(staging, stored, key.name)
         return
     if key not in stored and not rows:
-        message = f"{key} only shows a version of a Deployment: change or delete that"
+        message = f"{key} only represents a version of a Deployment: change or delete the Deployment instead"
         raise StatusError(HTTPStatus.METHOD_NOT_ALLOWED, message)
     cluster = staging.context.services.cluster
     # Earlier runs of a task have its name too.
@@ -69,7 +69,9 @@ def _recent(context: Context) -> dict[Key, int]:
 async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name: str) -> None:
     access = staging.context.access
     if name == DEFAULT:
-        raise StatusError(HTTPStatus.FORBIDDEN, "the namespace default stays: delete the objects in it")
+        raise StatusError(
+            HTTPStatus.FORBIDDEN, "the namespace default cannot be deleted: delete the objects in it instead"
+        )
     if access.scope:
         raise error(Code.OUTSIDE_THE_SCOPE, user=access.shown, scope=access.scope)
     keys = [key for key in stored if key.namespace == name]

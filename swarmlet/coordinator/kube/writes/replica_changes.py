@@ -56,7 +56,7 @@ async def _restart_pod(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
         await check_preconditions(context, key, shown, options["preconditions"])
     records = [record for record in map(pod.assignment_of, pod.owner.rows) if record and is_live(record)]
     if not records:
-        message = f"{key} has no replica that runs: change, restart or delete {pod.owner.key}"
+        message = f"{key} has no running replica: change, restart or delete {pod.owner.key}"
         # A drain goes on after a pod that is not found, and would wait for ever for this one to vanish.
         raise StatusError(HTTPStatus.NOT_FOUND if kube.subresource else HTTPStatus.CONFLICT, message)
     running, uid = [record for record in records if not record.stop], shown["metadata"]["uid"]
@@ -65,7 +65,7 @@ async def _restart_pod(kube: KubeCall, options: Any) -> tuple[str, list[str]]:
     node = context.services.cluster.nodes.get(running[0].node_uid)
     if node and node.availability is not Availability.ACTIVE and _is_pinned(context, running[0]):
         await _drain(context, node.node_uid)
-        return uid, [f"{kube.name} cannot leave alone, so all work leaves {node.name}"]
+        return uid, [f"{kube.name} cannot be evicted by itself, so all workloads are moved off {node.name}"]
     stop, now_ms = tuple(record.assignment_id for record in running), context.services.clock.wall_ms()
     await context.writer.apply(PlanAssignments(at_ms=now_ms, actor=context.actor, stop=stop))
     return uid, []
@@ -113,12 +113,15 @@ async def change_node(kube: KubeCall) -> web.Response:
 def _refuse_other_changes(key: Key, before: Object, after: Object, labels: Object) -> None:
     facts = (name for name in labels if name.startswith(("kubernetes.io/", ROLE)))
     faults = [
-        Remark(f"metadata.labels.{name}", "it is a fact of the node: choose another key") for name in facts
+        Remark(f"metadata.labels.{name}", "this label is set automatically for the node: choose another key")
+        for name in facts
     ]
     if before["metadata"].get("annotations") != after["metadata"].get("annotations"):
-        faults.append(Remark("metadata.annotations", "a node has labels only: use  kubectl label"))
+        faults.append(Remark("metadata.annotations", "nodes do not support annotations: use  kubectl label"))
     old, new = (item.get("spec", {}) | {"unschedulable": None} for item in (before, after))
     if old != new:
-        faults.append(Remark("spec", "a node has no taints: use  kubectl cordon, or labels and nodeSelector"))
+        faults.append(
+            Remark("spec", "nodes do not support taints: use  kubectl cordon, or labels and nodeSelector")
+        )
     if faults:
         raise bodies.invalid(key, faults)

@@ -33,7 +33,7 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
-_BY_FILE: Final = "change its file, then  stratoswarm deploy"
+_BY_FILE: Final = "edit the workload's file, then run  stratoswarm deploy"
 #: The network of a workload that is no pod, and has a Service: its variables and its host name stay.
 _EXPOSED: Final = PodNetwork(service_links=False, as_before=True)
 
@@ -74,7 +74,10 @@ class WorkloadEdit:
         spec, staging = after.get("spec", {}), self._staging
         replicas: int | None = spec.get("replicas", 1) if self._key.kind in SCALED else None
         if is_paused(after):
-            sentence = "it was not made from a manifest, so its changes cannot wait: make them in one edit"
+            sentence = (
+                "the workload was not created from a manifest, so it cannot be paused: make all changes in"
+                " one edit"
+            )
             raise invalid(self._key, [Remark("spec.paused", sentence)])
         is_deployed = False
         if {**before.get("spec", {}), "replicas": 0} != {**spec, "replicas": 0}:
@@ -105,14 +108,16 @@ class WorkloadEdit:
             self._staging.warnings[:] = map(str, remarks)
             is_internal = after["spec"].get("type") in {None, "ClusterIP"}
             if is_internal and not remarks and not any(map(_has_names, self._rows.values())):
-                reason = f"{self._key.name} has no app, or takes no part in its names"
-                self._staging.warnings.append(f"the name {service.name} is not found: {reason}")
+                reason = f"{self._key.name} is not in an app, or does not use its app's service names"
+                self._staging.warnings.append(f"the name {service.name} will not resolve: {reason}")
         return service in new.uses
 
     async def _deploy(self, old: Converted, new: Converted, replicas: int | None) -> bool:
         """Deploy the difference of two conversions; return whether there is one."""
         if not old.is_ready or any(request.name not in self._rows for request in old.workloads):
-            raise invalid(self._key, [Remark("spec", f"kubectl cannot change this part of it: {_BY_FILE}")])
+            raise invalid(
+                self._key, [Remark("spec", f"kubectl cannot change this part of the workload: {_BY_FILE}")]
+            )
         if not new.is_ready:
             raise invalid(self._key, [*new.refusals, *map(_missing, new.waits)])
         self._staging.warnings += (str(remark) for remark in new.warnings if remark not in old.warnings)

@@ -111,7 +111,7 @@ def _after_later_failure(row: WorkloadRecord, steer: Steer) -> Steer:
         return steer
     if steer.version == row.version:
         return replace(steer, rollout=replace(rollout, revision=steer.rollout.revision, probation=None))
-    reason = f"version {row.version} failed too after the rollback: {steer.rollout.reason}"
+    reason = f"version {row.version} also failed after the rollback: {steer.rollout.reason}"
     reverted = replace(
         steer.rollout, newest=rollout.newest, failed=rollout.failed, reason=reason, probation=None
     )
@@ -179,12 +179,12 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
     for record in new:
         if record.state is AssignmentState.SUCCEEDED and not is_usual:
             if row.spec.ports:
-                return Why(f"replica {record.replica} exited, so nothing answers on its ports")
+                return Why(f"replica {record.replica} exited, so nothing listens on its ports")
             if _is_early(row, record, earlier):
                 stop = f"stratoswarm stop {shown_name(cluster, row.spec)}"
                 return Why(
-                    f"replica {record.replica} exited with code 0, though the version before kept running"
-                    f" (if it is meant to exit: {stop}, then deploy again)"
+                    f"replica {record.replica} exited with code 0, but the previous version kept running (if"
+                    f" it is meant to exit, run  {stop}  and deploy again)"
                 )
         if record.state is AssignmentState.FAILED or (record.restarts and (record.exit_code or not is_usual)):
             unproven = replace(row, rollout=replace(row.rollout, proven_ms=0))
@@ -200,7 +200,7 @@ def _is_early(row: WorkloadRecord, ended: AssignmentRecord, earlier: Sequence[As
 
 def _end_of(cluster: ClusterState, task: WorkloadRecord) -> Why:
     failed = (one for one in cluster.latest(task.workload_id).values() if one.state is AssignmentState.FAILED)
-    return next((Why(one.reason, cause_of(one)) for one in failed), Why("it was stopped"))
+    return next((Why(one.reason, cause_of(one)) for one in failed), Why("the workload was stopped"))
 
 
 def _is_pending_task(application: Dependencies, row: WorkloadRecord) -> bool:
@@ -226,7 +226,7 @@ def _why_staying(cluster: ClusterState, row: WorkloadRecord, failed: WorkloadRec
     if row is failed or _has_failed(row):
         return ""
     if not row.spec.together or not failed.spec.together:
-        return "workloads that run apart are updated one by one"
+        return "workloads that do not run together are updated separately"
     earlier = cluster.version(row.workload_id, row.rollout.good or row.rollout.previous).spec
     faulty = cluster.version(failed.workload_id, failed.rollout.newest).spec
     is_other_image = _image(row.spec) not in {_image(earlier), _image(faulty)}
@@ -269,9 +269,9 @@ def _remarks(
         yield f"{few(sorted(earlier), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
     tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:
-        yield f"what {few(sorted(tasks), _NAMED)} did is not undone"
+        yield f"changes made by {few(sorted(tasks), _NAMED)} are not undone"
     if added := {row.spec.own_name for row in created} - tasks:
-        yield f"{few(sorted(added), _NAMED)} stayed, with no earlier version to roll back to"
+        yield f"{few(sorted(added), _NAMED)} was kept, because there is no earlier version to roll back to"
 
 
 def _steer(row: WorkloadRecord, why: Why | None, remarks: str, now_ms: int) -> Steer:

@@ -103,9 +103,9 @@ def unhealthy_reason(copy: Copy) -> str:
     if copy.sidecar:
         return f"{copy.name}: its sidecar {copy.sidecar} is not healthy"
     if copy.is_silent:
-        return f"{copy.name}: it does not listen on its ports"
+        return f"{copy.name}: not listening on its ports"
     is_running = record.state is AssignmentState.RUNNING
-    silent = "it has not passed its health check" if is_running else f"it is {record.state}"
+    silent = "the health check has not passed" if is_running else f"the replica is {record.state}"
     return f"{copy.name}: {without_retry(record) or silent}"
 
 
@@ -198,7 +198,7 @@ def faults_of_moves(workload: WorkloadRecord, copies: list[Copy], observed: Now)
             faults[copy.number] = fault.reason
         elif is_late:
             faults[copy.number] = (
-                f"its new replica did not become healthy in {deadline_s:g} s; {unhealthy_reason(copy)}"
+                f"the new replica did not become healthy in {deadline_s:g} s; {unhealthy_reason(copy)}"
             )
     return faults
 

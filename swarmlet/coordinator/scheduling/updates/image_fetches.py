@@ -69,8 +69,12 @@ class ImageFetches:
             news = ImageNews(is_over=True, failure=str(image.failure or ""), may_pass=image.may_pass)
         except Exception as fault:
             # A fault of the coordinator must not leave an update waiting for ever.
-            logger.exception("a node could not be asked for an image", extra={"node": key.node_uid})
-            news = ImageNews(is_over=True, failure=f"it was not asked: {type(fault).__name__}", may_pass=True)
+            logger.exception("failed to request an image pull from a node", extra={"node": key.node_uid})
+            news = ImageNews(
+                is_over=True,
+                failure=f"failed to request the pull from the node: {type(fault).__name__}",
+                may_pass=True,
+            )
         self.news[key] = news
         self._tell(key)
         if news.may_pass:

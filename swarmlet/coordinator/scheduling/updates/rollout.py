@@ -223,7 +223,12 @@ class _Exchange:
         if self._workload.spec.update.max_unavailable or any(copy.drained for copy in self._old):
             return self._stop_first()
         if any(copy.ready for copy in self._old):
-            self._waits.append(Wait(Obstacle.NO_FIT, f"no new replica fits beside the old ones: {reason}"))
+            self._waits.append(
+                Wait(
+                    Obstacle.NO_FIT,
+                    f"no node has room for a new replica while the old replicas run: {reason}",
+                )
+            )
         return None
 
     def _is_making_room(self) -> bool:

@@ -45,7 +45,9 @@ def wait_of(policy: UpdatePolicy, now_ms: int) -> Wait | None:
     if opens is None:
         return None
     opening_time = f"{local_time(opens, shifts)} {window.zone}"
-    return Wait(opens * 1000, f"waits for its window ({window.hours}), which opens on {opening_time}")
+    return Wait(
+        opens * 1000, f"waiting for the update window ({window.hours}), which opens on {opening_time}"
+    )
 
 
 def advance(workload: WorkloadRecord, following: VersionRecord | None, observed: Now) -> Next:

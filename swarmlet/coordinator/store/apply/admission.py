@@ -191,7 +191,8 @@ def confirm_certificate(db: sqlite3.Connection, command: ConfirmCertificate, eff
         return
     if command.serial != node.next_serial:
         raise error(
-            Code.CERTIFICATE_REFUSED, detail="it is neither the current nor the next certificate of this node"
+            Code.CERTIFICATE_REFUSED,
+            detail="the certificate is neither the current nor the next certificate of this node",
         )
     old_certificates = db.execute(
         "SELECT serial, not_after_ms FROM certificate WHERE node_uid = ? AND serial <> ? ORDER BY serial",

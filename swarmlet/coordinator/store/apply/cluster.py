@@ -60,7 +60,7 @@ def mint_token(db: sqlite3.Connection, command: MintToken, effects: Effects) -> 
     """Record a signed token."""
     existing = db.execute("SELECT 1 FROM token WHERE jti = ?", (command.jti,)).fetchone()
     if existing:
-        raise invalid_request(f"a token {command.jti} exists already", "create another token")
+        raise invalid_request(f"a token with the id {command.jti} already exists", "create another token")
     if command.replaces is not None:
         node_replacement.replaceable(db, command.replaces)
     db.execute(

@@ -33,10 +33,14 @@ def replaceable(db: sqlite3.Connection, node_uid: str) -> NodeRecord:
     if node is None:
         raise error(Code.NODE_NOT_FOUND, name=node_uid)
     if node.replaced_by is not None:
-        raise error(Code.NOT_REPLACEABLE, name=node.name, detail="another device has replaced it already")
+        raise error(
+            Code.NOT_REPLACEABLE, name=node.name, detail="another device has already replaced that node"
+        )
     if node.state in PAST and node_names.is_taken(db, node.name):
         raise error(
-            Code.NOT_REPLACEABLE, name=node.name, detail="it was removed, and another node has its name now"
+            Code.NOT_REPLACEABLE,
+            name=node.name,
+            detail="that node was removed, and another node now has its name",
         )
     return node
 

@@ -70,7 +70,7 @@ def allow_hardware(db: sqlite3.Connection, command: AllowHardware, effects: Effe
     ]
     db.executemany("DELETE FROM blocked WHERE node_uid = ?", own_uids)
     if not own_uids:
-        hint = "a new token is enough: stratoswarm cluster create-join-token"
+        hint = "to join the device again, create a new token: stratoswarm cluster create-join-token"
         raise invalid_request(f"the hardware of {node.name} is not blocked", hint)
     effects.node(command.node_uid)
 

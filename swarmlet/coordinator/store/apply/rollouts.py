@@ -29,8 +29,8 @@ def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:
     if command.version != workload.version:
         stored = queries.version(db, command.workload_id, command.version)
         if stored is None:
-            detail = f"version {command.version} of {workload.spec.name} is not kept any more"
-            raise invalid_request(detail, "deploy it again")
+            detail = f"version {command.version} of {workload.spec.name} is no longer in the update history"
+            raise invalid_request(detail, "deploy that version again")
         wanted = stored
     become(db, workload, wanted, command.rollout, effects)
 

@@ -125,7 +125,7 @@ def retry_tasks(db: sqlite3.Connection, command: RetryTasks, effects: Effects) -
     spec = replace(workload.spec, secrets=command.secrets)
     newer = "SELECT 1 FROM workload WHERE name = ? AND workload_id <> ? AND created_ms >= ?"
     if db.execute(newer, (spec.name, workload.workload_id, workload.created_ms)).fetchone():
-        detail = f"a newer workload has the name {spec.name}, and this run stays as it ended"
+        detail = f"a newer workload has the name {spec.name}, so this run cannot be retried"
         raise invalid_request(detail, f"stratoswarm inspect {spec.name}")
     failed = db.execute(
         """
@@ -136,7 +136,7 @@ def retry_tasks(db: sqlite3.Connection, command: RetryTasks, effects: Effects) -
         (workload.workload_id,),
     ).fetchall()
     if not failed:
-        hint = f"stratoswarm trigger {spec.name}  runs all tasks again once they have ended"
+        hint = f"to run all tasks again after they have finished, use  stratoswarm trigger {spec.name}"
         raise invalid_request(f"no task of {spec.name} has failed", hint)
     check_needs(db, spec)
     db.execute("UPDATE workload SET spec = ? WHERE workload_id = ?", (rows.text(spec), workload.workload_id))
@@ -169,7 +169,7 @@ def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effe
         return
     (state,) = db.execute("SELECT state FROM node WHERE node_uid = ?", (assignment.node_uid,)).fetchone()
     if NodeState(state) in _LEASED:
-        detail = f"{assignment.assignment_id} cannot be given up: its node is {state}"
+        detail = f"{assignment.assignment_id} cannot be marked as lost: its node is {state}"
         raise invalid_request(detail, "plan again")
     end(
         db,
@@ -193,15 +193,15 @@ _KEEP_EXITS = """
 def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -> None:
     workload = queries.workload(db, place.workload_id)
     if workload is None or workload.stopping:
-        raise _not_placed(place, "its workload is not wanted any more")
+        raise _not_placed(place, "the workload was stopped or removed")
     if place.replica not in workload.numbers:
-        raise _not_placed(place, "this replica is not wanted")
+        raise _not_placed(place, "this replica is no longer needed")
     node = db.execute("SELECT removed_ms FROM node WHERE node_uid = ?", (place.node_uid,)).fetchone()
     if node is None or node[0] is not None:
         raise _not_placed(place, "the node is not a member")
     newest = queries.epoch(db, place.workload_id, place.replica)
     if place.epoch <= newest:
-        raise _not_placed(place, f"epoch {place.epoch} does not follow {newest}")
+        raise _not_placed(place, f"the placement number {place.epoch} does not follow {newest}")
     db.execute(
         """
         INSERT INTO replica (workload_id, replica, epoch) VALUES (?, ?, ?)
@@ -247,7 +247,7 @@ def _set_pending_reason(db: sqlite3.Connection, workload_id: str, reason: str, e
 def _require_assignment(db: sqlite3.Connection, assignment_id: str) -> AssignmentRecord:
     assignment = queries.assignment(db, assignment_id)
     if assignment is None:
-        raise invalid_request(f"there is no assignment {assignment_id}", "plan again")
+        raise invalid_request(f"there is no replica with the id {assignment_id}", "plan again")
     return assignment
 
 

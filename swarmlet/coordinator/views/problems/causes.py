@@ -27,10 +27,10 @@ _SENTENCES: Final = {
     ProblemKind.NODES_DOWN: ("{} is down", "{} are down"),
     ProblemKind.WORK_FAILED: ("{} has failed", "{} have failed"),
     ProblemKind.WORK_UNREACHABLE: ("{} cannot be reached",) * 2,
-    ProblemKind.WORK_WAITS: ("{} waits", "{} wait"),
+    ProblemKind.WORK_WAITS: ("{} is waiting", "{} are waiting"),
     ProblemKind.WORK_AILING: ("{} is degraded", "{} are degraded"),
     ProblemKind.NODES_AILING: ("{} needs attention", "{} need attention"),
-    ProblemKind.NODES_LATE: ("{} does not answer", "{} do not answer"),
+    ProblemKind.NODES_LATE: ("{} is not responding", "{} are not responding"),
 }
 
 

@@ -191,7 +191,7 @@ def _of_exit(row: WorkloadRecord, status: WorkloadStatus, workload: AffectedWork
         key,
         ProblemKind.WORK_DOWN,
         key,
-        "it exited with code 0 and is not restarted, so nothing answers on its ports",
+        "the service exited with code 0 and is not restarted, so nothing listens on its ports",
         f"{_LOGS} {name};  if it is meant to exit:  stratoswarm stop {name}",
         status.since_ms,
         workload=workload,
@@ -233,7 +233,7 @@ def _of_replicas(
             kind, cause = ProblemKind.WORK_DOWN if is_down else ProblemKind.WORK_AILING, cause_of(record)
             is_looping = status.condition == Condition.RESTARTING
             reason = counted_down(record.reason, record, now_ms)
-            detail = f"replica {record.replica}: {reason or 'it is starting again'}"
+            detail = f"replica {record.replica}: {reason or 'restarting'}"
             if is_looping and not record.reason:
                 detail, cause = why_looping(record, now_ms)
             is_own = is_looping or cause.kind in CRASHES or (cause.code and cause.code not in NODE_FAULTS)
@@ -262,7 +262,7 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     is_old = now_ms - status.since_ms > START_MS
     is_reverting = row.rollout.phase is Phase.REVERTING and not has_failed_update(row)
     if is_reverting and not status.running and is_service(row.spec) and row.wanted:
-        return _Trouble(ProblemKind.WORK_DOWN, f"it is being rolled back to version {row.version}", _WHY)
+        return _Trouble(ProblemKind.WORK_DOWN, f"rolling back to version {row.version}", _WHY)
     if status.state is WorkloadState.PENDING or (status.state is WorkloadState.STARTING and is_old):
         return _Trouble(ProblemKind.WORK_WAITS, status.reason, _WHY, status.cause, group=status.reason)
     is_early = (status.cause.kind == CauseKind.CHECK_PENDING and not is_old) or (
