@@ -88,9 +88,7 @@ def _hours(part: str) -> Iterator[Hours]:
     first = 0 if match["day"] is None else _day(part, match["day"])
     if match["until"] is not None:
         if match["day"] is None or match["last"] is not None:
-            raise _invalid(
-                part, "a window with an end day also needs a single start day: Sat 22:00-Sun 06:00"
-            )
+            raise _invalid(part, "an end day needs a single start day (Sat 22:00-Sun 06:00); use a window")
         minutes = (_day(part, match["until"]) - first) * _DAY + end - begin
         yield Hours(first, begin, minutes if minutes > 0 else minutes + 7 * _DAY)
         return

@@ -61,7 +61,7 @@ class _Scene:
         return network["IPAddress"]
 
     def service_address(self, name: str) -> str:
-        self.home.until_why("caller", f"it reaches {name} at")
+        self.home.until_why("caller", f"this workload reaches {name} at")
         hosts = Path(f"/proc/{self.container('caller')['State']['Pid']}/root/etc/hosts")
         return eventually(lambda: re.search(rf"^(\S+)\s+{name}$", hosts.read_text(), re.MULTILINE), name)[1]
 

@@ -69,7 +69,7 @@ class EveryNode:
 def summarise(refused: Mapping[str, NodeRefusal]) -> str:
     """Tell why no node fits, from every node's refusal."""
     if not refused:
-        return "the cluster has no node"
+        return "the cluster has no nodes"
     names: dict[str, list[str]] = {}
     for name, refusal in sorted(refused.items()):
         names.setdefault(refusal.reason, []).append(name)

@@ -44,7 +44,7 @@ def node(name: str = "n", **given: Any) -> NodeRecord:
         "name": name,
         "state": NodeState.READY,
         "state_since_ms": 0,
-        "state_reason": "it connected with its certificate",
+        "state_reason": "the node connected for the first time",
         "availability": Availability.ACTIVE,
         "profile": profile(name),
         "capabilities": (),

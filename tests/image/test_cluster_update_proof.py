@@ -178,7 +178,7 @@ def test_it_ends_where_fewer_than_most_would_be_left_and_keeps_a_leader_that_can
     three.members[away].kill()
     archive = release(three, "9.3.0", CANNOT_LEAD)
     code, said = update(three, archive)
-    assert (code, "only 1 of the 3 that vote would be left" in said) == (1, True)
+    assert (code, "only 1 of the 3 voting members would be left" in said) == (1, True)
     assert versions(three) == [__version__] * 2
 
     three.settle()
@@ -196,7 +196,7 @@ def test_one_coordinator_under_up_goes_back_with_its_database_or_stays_and_loses
         world.wait_state("here", "ready", 120)
 
         code, said = update(world, release(world, "9.3.0", MIGRATES_AND_CRASHES))
-        assert (code, f"it rolled back to {__version__}" in said) == (1, True)
+        assert (code, f"the node rolled back to {__version__}" in said) == (1, True)
         assert (versions(world), format_of(world.cluster_dir)) == ([__version__], FORM)
 
         with writing(world):
@@ -247,7 +247,10 @@ def test_a_node_that_votes_waits_for_a_spare_vote_and_another_leader_finishes_it
 
         programs.offer(two.directory / "agents", SIGNER, "9.3.0")
         two.stratoswarm_ok("nodes", "update", "--detach")
-        assert "can spare its vote" in eventually(lambda: lamp("ready"), "its download", 120)["reason"]
+        assert (
+            "have a majority without its vote"
+            in eventually(lambda: lamp("ready"), "its download", 120)["reason"]
+        )
 
         two.settle()
         eventually(lambda: lamp("restarting") or lamp("updated"), "its restart", 120)

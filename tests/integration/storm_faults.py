@@ -32,7 +32,7 @@ COPES_WITH_SILENCE_S = SILENCE_SHOWS_S + PROMISED_S + BUSY_S
 HANDOVERS = 6
 _HOUR_S = 3600
 #: A leader that steps aside logs one of these.
-_REASONS = ("this coordinator gives the lead away", "takes no part until its disk has room")
+_REASONS = ("this coordinator is handing over to another leader", "is inactive until its disk has free space")
 
 
 class Strike(NamedTuple):

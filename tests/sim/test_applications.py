@@ -348,8 +348,8 @@ def test_data_stays_with_the_image_that_has_opened_it_and_the_reason_says_so() -
         await app.settles(app.tags | {"db": "3"})
         assert app.rows()["worker"].rollout.reason == (
             "web failed: replica 0 on a: exit code 1; db kept the new version, since a new image may have"
-            " converted the data (to roll back: stratoswarm rollback db --to 1);"
-            " what schema did is not undone"
+            " converted the data (to roll back: stratoswarm rollback db --to 1); changes made by schema are"
+            " not undone"
         )
 
     live(SHOP, story)

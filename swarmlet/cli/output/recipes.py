@@ -24,7 +24,7 @@ WHEEL: Final = f"/opt/wheels/swarmlet-{__version__}-*.whl"
 SOCKET_MOUNT: Final = "/var/run/docker.sock:/var/run/docker.sock"
 _BESIDE: Final = "containers.conf"
 #: The consequence of that, for every text that adds the socket.
-SOCKET_MEANS: Final = "access to Docker is equivalent to root access on this device"
+SOCKET_MEANS: Final = "Docker access equals root access on this device"
 
 
 class Invitation(NamedTuple):

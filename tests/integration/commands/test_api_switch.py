@@ -41,6 +41,6 @@ def test_up_with_api_opens_it_in_a_running_cluster_and_for_later_starts(home: Ho
         holder.bind(("127.0.0.1", second))
         holder.listen()
         home.up("--no-node")
-        assert "other machines are not answered" in home.stratoswarm_ok("problems")
+        assert "the API is not available to other machines" in home.stratoswarm_ok("problems")
     home.stratoswarm_ok("cluster", "api", "on", f"127.0.0.1:{second}")
-    assert "other machines are not answered" not in home.stratoswarm_ok("problems")
+    assert "the API is not available to other machines" not in home.stratoswarm_ok("problems")

@@ -89,6 +89,7 @@ def test_the_usual_ports_when_free_and_other_ones_said_and_remembered_when_taken
     agent = alone.device("usual", token=alone.token(), host=host, SWARM_API_PORT="")
     eventually(lambda: "accepting work" in agent.output, "accepting work")
     assert "taken" not in first.output + agent.output
+    assert "is in use" not in first.output + agent.output
     assert get(host, 8080, "/health") == 200
     assert agent.stop() == 0
     assert first.stop() == 0
@@ -101,7 +102,7 @@ def test_the_usual_ports_when_free_and_other_ones_said_and_remembered_when_taken
     assert port not in {7946, 8080}
     pid = holders[7946].process.pid
     notes = " ".join(said["notes"])  # type: ignore[call-overload]
-    assert "port 7946 is taken by python" in notes
+    assert "port 7946 is in use by python" in notes
     assert f"(process {pid}); the cluster listens on {port} instead" in notes
     assert notes in moved.output.replace('\\"', '"') or f"listens on {port} instead" in moved.output
     # The device knows the old address only; a new token knows the new one.

@@ -126,7 +126,7 @@ def test_a_folder_that_is_shared_later_hides_no_data_and_no_app_gets_that_of_ano
     assert "which no node shares now" in home.stratoswarm("deploy", tv).stderr
     assert on_node(home, "share", f"config={tmp_path}/srv/music/config").returncode == 0
     home.stratoswarm("restart", "tv", "--detach")
-    why = f"and not {tmp_path}/srv/tv/config"
+    why = f", not {tmp_path}/srv/tv/config"
     eventually(lambda: why in home.stratoswarm("why", "tv").stdout, "tv waiting for its own folder")
     assert (tmp_path / "srv/music/config/log").read_text() == "music\n"
 
@@ -154,9 +154,10 @@ def test_no_change_of_the_file_moves_an_app_to_other_data_in_silence(
     assert (refused.returncode, "would hide the volume data" in refused.stderr) == (2, True), refused.stderr
     home.stratoswarm_ok("deploy", app("one", moved), "--use-shared")
     assert appended("one", "b") == "a b\n"
-    assert f"wrote to the folder {moved}" in home.stratoswarm("update", "revert", "one").stderr
+    assert f"wrote to the host folder {moved}" in home.stratoswarm("update", "revert", "one").stderr
     assert (
-        f"wrote to the folder {moved}" in home.stratoswarm("deploy", app("one", "./data"), "--dry-run").stderr
+        f"wrote to the host folder {moved}"
+        in home.stratoswarm("deploy", app("one", "./data"), "--dry-run").stderr
     )
     home.stratoswarm_ok("rm", "r", "--volumes", "--yes")
 
@@ -296,7 +297,9 @@ def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
     assert warning in said("restore", after, "--replace")
     project(home, "j", f"  web: {{{service}, x-backup: {{schedule: '0 4 * * *', folder: shelf}}}}")
     assert warning in said("deploy", app, "--dry-run")
-    assert f"without what it wrote to the folder {folder}" in said("restore", before, "--replace")
+    assert f"without the data that it wrote to the host folder {folder}" in said(
+        "restore", before, "--replace"
+    )
 
 
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(

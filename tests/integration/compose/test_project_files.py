@@ -131,11 +131,11 @@ def test_folders_in_place_are_the_projects_own_and_no_others(project: Project, t
     project.define("cp /key /data/copy; touch /key || echo closed", "./data:/data", "./key:/key:ro", "/kept")
     project.deploy("--in-place", "--dry-run")
     assert not (project.folder / "data").exists()
-    assert "is in no backup" in project.deploy("--in-place")
+    assert "are not backed up" in project.deploy("--in-place")
     assert (project.said(), (project.folder / "data/copy").read_text()) == ("closed", "secret\n")
     assert "add --in-place" in project.deploy(works=False)
     assert (
-        "is in no backup"
+        "are not backed up"
         in project.home.stratoswarm("volume", "backup", project.folder.name, str(tmp_path)).stderr
     )
 

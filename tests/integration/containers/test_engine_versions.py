@@ -17,7 +17,7 @@ pytestmark = pytest.mark.timeout(180)
     ("api", "said", "way_out"),
     [
         ("1.23", "is too old: API 1.30 or newer is needed", "update the engine"),
-        ("1.99", "has API 1.99 and is asked in 1.51", "update swarmlet"),
+        ("1.99", "has API version 1.99, but Swarmlet uses 1.51", "update swarmlet"),
     ],
     ids=["too old", "newer"],
 )

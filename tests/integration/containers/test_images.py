@@ -154,7 +154,7 @@ def test_an_image_that_cannot_be_pulled_is_told_with_the_tag_that_was_pushed(
         finally:
             engine.remove_image(f"{repository}:2")
         world.stratoswarm_ok("run", "--detach", "--name", "web", there.image)
-        told = f"nobody has pushed {there.image}, but {repository}:2"
+        told = f"the image {there.image} was not pushed, but these tags were: {repository}:2"
         eventually(lambda: told in world.workload("web")["reason"], "the other tag in its reason")
         assert world.stratoswarm_ok("why", "web").endswith(f" {repository}:2\n")
         world.stratoswarm_ok("stop", "web")

@@ -50,7 +50,7 @@ def test_a_rootless_engine_runs_it_with_a_warning_and_kubectl_lets_no_operator_i
         usual = {"image": home.image, "command": ["sleep", "9999"], "stop_grace_period": "0s"}
         usual |= {"restart": "always", "expose": [80]}
         app = {"name": "home", "services": {"hub": usual | {"privileged": True}, "broker": usual}}
-        assert "only the rights of its user" in home.deploy(app, "--privileged")
+        assert "only the permissions of the engine's user" in home.deploy(app, "--privileged")
         config, rights = tmp_path / "olga.kubeconfig", ("--role", "operator", "--exec")
         home.stratoswarm_ok("kubeconfig", "--file", str(config), "--user", "olga", *rights)
         olga = Kubectl(kubectl, config, host=home.desk)

@@ -82,8 +82,8 @@ def test_secrets_get_the_label_of_containers_and_lent_folders_keep_theirs(
         ("/srv/films", "container_file_t:s0:c1,c2", "sudo chcon"),
         ("/srv/films", "container_ro_file_t:s0", "sudo chcon"),
         ("/root/films", "admin_home_t:s0", "sudo chcon"),
-        ("/home/ana", "user_home_dir_t:s0", "share a folder inside it"),
-        ("/mnt/stick", "dosfs_t:s0", "mount it with the option  context="),
+        ("/home/ana", "user_home_dir_t:s0", "share a subfolder instead"),
+        ("/mnt/stick", "dosfs_t:s0", "mount the file system with the option  context="),
         ("/srv/films", "container_file_t:s0", None),
     ],
 )

@@ -66,7 +66,7 @@ def test_one_that_was_away_for_long_gets_a_copy_of_the_database_and_newer_keys(t
     three.run("three")
     eventually(lambda: three.behind("three") == 0, "the one that was away having everything")
     eventually(lambda: keys["three"].read_bytes() == keys["one"].read_bytes(), "the new key being there")
-    assert "fetches a copy of the database" in three.members["three"].output
+    assert "is fetching a copy of the database" in three.members["three"].output
     three.hand_over("three")
     three.stratoswarm_ok("secret", "set", "small", "--file", str(keys["one"]))
 

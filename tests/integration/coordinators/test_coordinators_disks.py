@@ -31,7 +31,7 @@ def test_a_full_or_damaged_disk_stops_only_its_own_coordinator(tmp_path: Path) -
         for number in range(80):
             value = {"value": b64encode(os.urandom(48_000)).decode()}
             assert requested(group.places[second], "PUT", f"/v1/secrets/s{number}", value)[0] == "taken"
-        assert "takes no part until its disk has room" in group.members[leader].output
+        assert "is inactive until its disk has free space" in group.members[leader].output
         filler.unlink()
         group.settle()
         assert len(group.heads()) == 1
@@ -57,14 +57,15 @@ def test_while_all_disks_are_full_commands_say_that_nothing_starts_and_logs_say_
         fillers = [place / "filler" for place in group.places.values()]
         for filler in fillers:  # too little to lead, and at every moment enough for a record
             filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - (2 << 20)))
-        no_room = "nothing new starts until a disk has room"
+        no_room = "nothing new starts until disk space is freed"
         eventually(lambda: no_room in group.stratoswarm("cluster", "members").stderr, "members saying it")
         group.leader()
         assert no_room in group.stratoswarm("run", "-d", "--name", "late", "--", "true").stderr
         for filler in fillers:
             filler.unlink()
         eventually(
-            lambda: all("its disk has room" in member.output for member in group.members.values()), "the logs"
+            lambda: all("disk has free space" in member.output for member in group.members.values()),
+            "the logs",
         )
         eventually(
             lambda: "when any one fails" in group.stratoswarm("cluster", "members").stderr, "all being well"

@@ -35,12 +35,15 @@ def test_one_that_is_elected_and_hangs_gives_the_lead_away_and_ends_when_told(tm
 
         group.leader(hung)
         group.stratoswarm_ok("nodes", "label", "pi", "room=lab")
-        assert "it was elected and got no keys from the others for 8 s" in group.members[hung].output
+        assert (
+            "it was elected, but received no keys from the other coordinators for 8 s"
+            in group.members[hung].output
+        )
         assert handover.process.wait(30) != 0
         assert f"{called} cannot take over as the leader: it did not become ready" in handover.output
 
         assert group.members[hung].stop() == 0
-        assert "did not stop in 8 s, and ends at once" in group.members[hung].output
+        assert "did not stop within 8 s, and is exiting immediately" in group.members[hung].output
 
 
 @pytest.mark.skipif(FAKETIME is None, reason="libfaketime is not installed")
@@ -51,7 +54,10 @@ def test_one_with_a_wrong_clock_is_named_and_leads_only_by_the_time_of_the_other
         group.stratoswarm_ok("cluster", "members", "add", "pi", "--votes-only")
         group.settle()
         called = group.named("two")
-        warning = f"{called} leads only if no other one can: its clock is 2 h ahead of the others"
+        warning = (
+            f"{called} is the leader only if no other coordinator can be: its clock is 2 h ahead of the"
+            " others"
+        )
         eventually(lambda: warning in group.stratoswarm("cluster", "members").stderr, "the warning")
         assert any(warning in note for note in group.asked("one", "/v1/cluster")["notes"])
         refused = group.stratoswarm("cluster", "members", "handover", called)

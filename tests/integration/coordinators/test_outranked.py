@@ -123,7 +123,10 @@ def test_no_singleton_runs_twice_when_the_old_machine_boots_with_its_own_node(tm
             world.start_coordinator()
             world.device("own")
             world.wait_state("own", "ready")
-            assert "singletons wait for up to 40 s: most nodes" in world.stratoswarm_ok("why", "single")
+            assert (
+                "singletons (workloads that must never run twice) wait for up to 40 s: most nodes"
+                in world.stratoswarm_ok("why", "single")
+            )
         finally:
             moving.process.send_signal(signal.SIGCONT)
         assert world.coordinator.process.wait(90) == Exit.REFUSED
@@ -178,7 +181,7 @@ def test_a_restore_names_the_node_that_it_copied(tmp_path: Path) -> None:
 
         shutil.copytree(tmp_path / "pi/identity", tmp_path / "member/node/identity")
         refused = world.stratoswarm(*back_up(world), "--data-dir", str(tmp_path / "member"), admin=False)
-        assert "there is a node in it" in refused.stderr
+        assert "already contains a node" in refused.stderr
         assert not (tmp_path / "member/ca").exists()
 
 

@@ -174,7 +174,7 @@ def test_a_full_disk_leaves_yesterdays_backup_and_a_cluster_that_goes_on(world: 
         place = ["--data-dir", str(disk / "cluster")]
         words = ["cluster", "restore", str(world.backup), "--passphrase-file", str(world.passphrase)]
         told = refused(world.stratoswarm(*words, *place, admin=False), "SWL-623", 1)
-        assert "MB left" in told
+        assert "MB free" in told
         assert sorted(one.name for one in disk.iterdir()) == ["backup.tar", "filler"]
     assert world.stratoswarm("cluster", "status").returncode == 0
 

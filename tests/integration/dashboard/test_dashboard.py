@@ -424,7 +424,7 @@ def test_who_refused_a_workload_and_what_was_refused_is_told(tab: Tab) -> None:
     page = tab.open("workloads/heavy")
     expect(page.get_by_role("heading", name="Why it is pending")).to_be_visible()
     expect(page.locator(".refused")).to_contain_text("pi")
-    expect(page.locator(".refused")).to_contain_text("900000 MB asked")
+    expect(page.locator(".refused")).to_contain_text("900000 MB requested")
     tab.open("run")
     page.get_by_label("Command", exact=True).first.check()
     page.get_by_role("textbox", name="Command").fill("true")
@@ -527,7 +527,7 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     box.fill("docker run -p 80:80 nginx")
     button(page, "Check")
     expect(box).to_have_value(re.compile('image: "nginx"'))
-    expect(page.get_by_role("alert")).to_contain_text("its token did not allow docker")
+    expect(page.get_by_role("alert")).to_contain_text("the node's join token did not allow docker")
     tab.errors.clear()
 
 
@@ -778,7 +778,7 @@ def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World
         expect(page.get_by_text("Its data on nas stays there")).to_have_count(int(is_over_data))
         page.get_by_label("On the node").select_option("nas")
         button(page, "Restore db")
-        expect(page.get_by_text("is in place on nas")).to_have_count(1 + is_over_data)
+        expect(page.get_by_text(re.compile(r"restored \S+ on nas"))).to_have_count(1 + is_over_data)
         (file,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/file")
         eventually(lambda file=file: file.read_text() == "kept\n" * 2, "one start on the data of the backup")
 
@@ -1047,7 +1047,7 @@ http {{ access_log off; {folders} server {{
             if folder == "bare":
                 tab.errors.clear()
     with Site(browser, f"http://127.0.0.1:{plain}/swarm/").tab() as tab:
-        expect(tab.page.get_by_role("alert")).to_contain_text("a proxy has to take HTTPS")
+        expect(tab.page.get_by_role("alert")).to_contain_text("a reverse proxy must accept HTTPS")
         tab.page.route("**/main.js", lambda route: route.abort())
         tab.page.reload()
         expect(tab.page.get_by_text("script has not started")).to_be_visible()

@@ -169,7 +169,7 @@ def application(world: World, tab: Tab, received: list) -> None:
     tab.open("storage/backups").get_by_role("button", name=re.compile("^Restore photos of")).click()
     look(tab, "restore")
     button(page, "Restore photos")
-    expect(page.get_by_text("is in place on")).to_be_visible(timeout=120_000)
+    expect(page.get_by_text(re.compile(r"restored \S+ on "))).to_be_visible(timeout=120_000)
     tab.open(web)
     shows("Winter 3")  # the version and the count of the backup, and one start
     page.get_by_role("link", name="Edit").click()

@@ -160,7 +160,7 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     assert sorted(folder.glob("*.tar")) == kept
 
     file.write_text(file.read_text().replace("backup: {", "backup: {schedule: night, folder: nope, "))
-    assert "no node shares a folder named nope" in world.stratoswarm("deploy", str(file)).stderr
+    assert "no node shares a host folder named nope" in world.stratoswarm("deploy", str(file)).stderr
     assert "at 0 4 * * * (UTC) to the folder nope, which keeps 7" in world.stratoswarm_ok("inspect", "db")
     file.write_text(file.read_text().replace("nope", "backups"))
     assert "shares" not in world.stratoswarm("deploy", str(file), "--dry-run").stderr

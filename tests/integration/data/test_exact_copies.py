@@ -188,7 +188,7 @@ def test_a_move_keeps_the_image_that_ran(
         version(hub, "seventeen")
         engine.pull(name)
         moved = world.stratoswarm("migrate", "shop", "--to", "b")
-        assert (moved.returncode, "keeps the image that it ran" in moved.stderr) == (0, True), moved.stderr
+        assert (moved.returncode, "keeps its current image" in moved.stderr) == (0, True), moved.stderr
         runs(world, "sixteen")
         assert "unchanged" in world.stratoswarm_ok("deploy", file)
         world.stratoswarm_ok("deploy", file, "--pull")
@@ -267,7 +267,10 @@ def test_an_image_of_no_registry_is_not_exchanged_in_silence(
             nodes(world, "b", allow=("--allow", "docker"))
             assert "b cannot get the image" in world.stratoswarm("migrate", "shop", "--to", "b").stderr
             backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
-            assert "gets another image" in world.stratoswarm("volume", "restore", backup, "--replace").stderr
+            assert (
+                "will run a different image"
+                in world.stratoswarm("volume", "restore", backup, "--replace").stderr
+            )
         finally:
             world.stratoswarm("stop", "--app", "shop")
             world.stratoswarm("volume", "rm", f"{name}/data", "--yes")

@@ -68,7 +68,7 @@ def test_a_backup_replaces_data_only_when_asked_and_comes_back_after_its_node_br
 
     first.kill()
     assert "a is down" in restored(swarm, "shop", replace=True).stage
-    assert restored(swarm, "shop", to="nas", replace=True).stage == f"{path.name} is in place on nas"
+    assert restored(swarm, "shop", to="nas", replace=True).stage == f"restored {path.name} on nas"
     eventually(lambda: [*(world.directory / "nas").glob("volumes/*/db.0.data/data/dump")], "the data on nas")
     assert not (world.cluster_dir / "restoring").exists()
 
@@ -92,12 +92,12 @@ def test_a_new_cluster_restores_all_formats_from_a_folder_that_it_only_reads_and
     lend(world, folder, ":ro")
     names = [one.name[:13] for one in swarm.api.volumes.backups("backups", "nas").items]
     assert names == ["shop-20200102", "shop-20200101", "blog-20190101", "shop-20180101"]
-    with pytest.raises(SwarmletError, match="a does not share a folder named backups"):
+    with pytest.raises(SwarmletError, match="a does not share a host folder named backups"):
         swarm.api.volumes.backups("backups", "a")
     with pytest.raises(SwarmletError, match="nowhere"):
         restored(swarm, "shop", to="nowhere")
 
-    assert "is named after blog, and has another app" in restored(swarm, "blog", replace=True).stage
+    assert "is named after blog, but contains a backup of" in restored(swarm, "blog", replace=True).stage
     assert restored(swarm, "shop-20180101T000000Z.tar").code == "SWL-573"
     assert "has no backup named diary" in restored(swarm, "diary").stage
     (folder / "shop-20150101T000000Z.tar").write_bytes(whole.replace(b"sesame", b"SESAME"))

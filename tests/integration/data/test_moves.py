@@ -52,7 +52,7 @@ def test_a_replica_moves_with_its_data_and_comes_back_where_it_fails(world: Worl
     refused = world.stratoswarm("nodes", "drain", "a")
     assert refused.returncode == 2
     assert "would leave data behind on a: data of db, replica 0" in refused.stderr
-    assert "no other node can take db" in refused.stderr
+    assert "no other node can run db" in refused.stderr
 
     nodes(world, "b")
     world.stratoswarm_ok("volume", "backup", "db", str(tmp_path))
@@ -64,7 +64,7 @@ def test_a_replica_moves_with_its_data_and_comes_back_where_it_fails(world: Worl
     nodes(world, "broken")
     world.stratoswarm_ok("nodes", "cordon", "b")
     failed = world.stratoswarm("migrate", "db", "--to", "broken")
-    assert (failed.returncode, "it went back to b" in failed.stderr) == (1, True), failed.stderr
+    assert (failed.returncode, "it moved back to b" in failed.stderr) == (1, True), failed.stderr
     says(world, "db", "a bye b bye broken b")
     assert places(world) == [("data", "b")]
 
@@ -105,7 +105,7 @@ def test_the_earlier_data_stays_when_the_new_node_dies_before_the_replica_has_pr
     def move() -> dict:
         return world.ask("/v1/transfers")["items"][0]
 
-    eventually(lambda: "b does not answer" in move()["stage"], "the move waiting")
+    eventually(lambda: "b does not respond" in move()["stage"], "the move waiting")
     world.stratoswarm_ok(*move()["stage"].partition("stratoswarm ")[2].split())
     says(world, "db", "a bye a")
     eventually(lambda: move()["ended"], "the end of the move")

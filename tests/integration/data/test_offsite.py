@@ -65,7 +65,8 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         stranger = estate.turn_on("--sheet", str(tmp_path / "other.txt"))
         assert ("has another password" in stranger.stderr, (tmp_path / "other.txt").exists()) == (True, False)
         assert (
-            "in no backup" in home.stratoswarm("volume", "backup", "swarmlet-offsite", str(tmp_path)).stderr
+            "must not be stored in a backup"
+            in home.stratoswarm("volume", "backup", "swarmlet-offsite", str(tmp_path)).stderr
         )
 
         time.sleep(1)  # a backup is named after its second

@@ -113,7 +113,7 @@ def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_nod
         "no backup",
     ):
         assert text in unasked.stdout
-    assert "name one of" in world.stratoswarm("nodes", "recover", "nas", "--app", "gti").stderr
+    assert "choose one of" in world.stratoswarm("nodes", "recover", "nas", "--app", "gti").stderr
     assert not [*(world.directory / "mini").glob("volumes/*/db.0.data")]
 
     assert "nas is down" in world.stratoswarm("nodes", "recover", "nas", "--to", "nas").stderr
@@ -233,7 +233,7 @@ def test_a_backup_on_a_node_that_is_gone_does_not_count_as_verified(world: World
     world.stratoswarm_ok("nodes", "rm", "mini", "--leave-volumes")
     assert "backup on a removed node" in world.stratoswarm_ok("volume", "ls")
     lose(world, agents[0])
-    assert "but on mini, which was removed" in world.stratoswarm("problems").stdout
+    assert "but stored on mini, which was removed" in world.stratoswarm("problems").stdout
 
 
 def test_an_empty_replacement_does_not_push_the_good_backup_out(
@@ -299,7 +299,9 @@ def test_every_option_works_from_a_file_a_folder_and_an_upload_and_a_restore_can
         (job,) = swarm.api.volumes.restore_backup(
             "git", FolderRestoreRequest(folder="backups", replace=True)
         ).items
-        eventually(lambda: swarm.api.volumes.transfers().items[-1].stage == "copies to nas", "the copy")
+        eventually(
+            lambda: swarm.api.volumes.transfers().items[-1].stage == "copying the data to nas", "the copy"
+        )
         swarm.api.volumes.cancel(job.id)
     finally:
         nas.process.send_signal(signal.SIGCONT)
@@ -328,7 +330,7 @@ def test_a_restore_during_which_the_leader_changes_says_so_and_works_the_second_
         nas.process.send_signal(signal.SIGSTOP)  # so that the copy to it waits
         try:
             command = world.start([*world.of_cluster.stratoswarm, *words], "restore.log", **world.env(other))
-            eventually(lambda: "copies to nas" in command.output, "the copy")
+            eventually(lambda: "copying the data to nas" in command.output, "the copy")
             world.members[leader].kill()
         finally:
             nas.process.send_signal(signal.SIGCONT)

@@ -126,7 +126,7 @@ def test_a_file_that_was_damaged_on_the_coordinators_disk_runs_nowhere_and_is_br
     kept.write_text("#!/bin/sh\necho ill!\n")
     world.device("pi-1", token=world.token())
     eventually(lambda: world.workload("first").get("state") == "failed", "its failure", 60)
-    assert "damaged on the coordinator's disk" in world.workload("first")["reason"]
+    assert "on the coordinator's disk is damaged" in world.workload("first")["reason"]
     world.stratoswarm_ok(*command, "second")
     eventually(lambda: world.workload("second").get("state") == "succeeded", "its end", 60)
     assert world.stratoswarm_ok("logs", "second") == "well\n"

@@ -223,7 +223,9 @@ def test_each_task_has_its_part_of_the_files(world: World) -> None:
             words, cwd=folder / "work", env=env, capture_output=True, text=True, check=True
         ).stdout.splitlines()
     assert sorted(shown) == [f"example-{n}.txt on GPU 1: 10 bytes" for n in range(1, 6)]
-    assert "it has no GPU" in world.stratoswarm("deploy", "--dry-run", str(folder / "deploy.yaml")).stdout
+    assert (
+        "the node has no GPU" in world.stratoswarm("deploy", "--dry-run", str(folder / "deploy.yaml")).stdout
+    )
 
 
 def _tried(ask: object) -> object:

@@ -57,7 +57,7 @@ def test_a_version_waits_for_its_window_and_replicas_that_come_meanwhile_are_of_
 
     deployed = world.stratoswarm("deploy", shop(tmp_path, 1001, window))
     assert deployed.returncode == 0
-    waits = f"waits for its window ({window}), which opens on {opens:%A %Y-%m-%d %H:%M} UTC"
+    waits = f"waiting for the update window ({window}), which opens on {opens:%A %Y-%m-%d %H:%M} UTC"
     said = f"version 2 {waits}"
     assert said in deployed.stderr
     assert f"command; {waits}" in deployed.stdout

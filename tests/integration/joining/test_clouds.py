@@ -99,7 +99,7 @@ def test_a_metadata_service_that_breaks_later_is_a_problem_until_it_recovers(fle
     fleet.services["one"].fault = "error"
     eventually(lambda: "ready,no-metadata" in fleet.stratoswarm_ok("nodes", "ls"), "the ailment", 40)
     assert "answers with status 503" in fleet.node("one")["reason"]
-    assert "metadata service fails" in fleet.stratoswarm("problems").stdout
+    assert "metadata service is failing" in fleet.stratoswarm("problems").stdout
     fleet.services["one"].fault = ""
     eventually(lambda: "metadata" not in fleet.stratoswarm_ok("nodes", "ls", "-o", "wide"), "the recovery")
 
@@ -108,7 +108,7 @@ def test_a_service_without_another_node_outlasts_a_notice(fleet: Fleet) -> None:
     fleet.machine("one", spot=True)
     fleet.stratoswarm_ok("run", "--name", "only", "--restart", "always", "--", "sleep", "600")
     fleet.services["one"].has_notice = True
-    eventually(lambda: "until another node fits" in fleet.stratoswarm_ok("why", "only"), "the reason")
+    eventually(lambda: "until another node can run it" in fleet.stratoswarm_ok("why", "only"), "the reason")
     assert fleet.running_on("only") == ["one"]
     assert fleet.metric('stratoswarm_waiting_replicas{waits_for="node"}') == 1
     assert "AWS terminates this spot machine" in fleet.stratoswarm("nodes", "uncordon", "one").stderr
@@ -136,7 +136,8 @@ def test_a_notice_moves_the_work_and_its_withdrawal_opens_the_node_again(fleet: 
     assert (fleet.node("b1")["availability"], fleet.node("a2")["availability"]) == ("draining", "active")
     assert "Azure evicts this machine at Mon, 19 Sep 2026 18:29:47 GMT" in fleet.stratoswarm_ok("events")
     eventually(
-        lambda: "its cloud provider is reclaiming it" in fleet.stratoswarm_ok("why", "task"), "the reason"
+        lambda: "the cloud provider is reclaiming the node" in fleet.stratoswarm_ok("why", "task"),
+        "the reason",
     )
     assert fleet.metric("stratoswarm_nodes_interrupted") == 2
 

@@ -95,7 +95,7 @@ def test_work_moves_at_a_shutdown_and_a_node_with_a_volume_stays_with_its_data(w
     eventually(lambda: keeper in world.stratoswarm_ok("ps", "-o", "wide"), "web on the other node")
 
     world.stratoswarm_ok("run", "-d", "--name", "db", "--volume", "data:data", "--", "sleep", "600")
-    eventually(lambda: "may reclaim it" in world.stratoswarm_ok("why", "db"), "the reason")
+    eventually(lambda: "may reclaim the node" in world.stratoswarm_ok("why", "db"), "the reason")
     world.stratoswarm_ok("nodes", "label", keeper, "cloud.interruptible=false")
     eventually(lambda: "data" in world.stratoswarm_ok("volume", "ls"), "the volume")
     assert second.stop() == 0

@@ -237,7 +237,7 @@ def test_another_server_gets_no_token_and_runs_nothing(
     device.give(fetcher)
     done = device.paste(made["lines"][fetcher].replace(f":{cluster.port}", f":{world.port}"))
     assert (done.returncode, device.started) == (3, None)
-    assert ("pinned" if fetcher == "curl" else "not with the script") in done.stderr
+    assert ("pinned" if fetcher == "curl" else "install script does not match") in done.stderr
 
 
 def test_an_altered_download_does_not_run(made: dict, device: Device) -> None:

@@ -35,7 +35,7 @@ def test_a_new_device_takes_the_place_of_one_that_still_runs(world: World) -> No
     assert "SWL-605" in refusal(world, *create, "--replace", "nobody")
     assert "--label" in refusal(world, *create, "--label", "a b=c")
     made = world.stratoswarm(*create, "--replace", "shop", "--label", "zone=south", "-q")
-    for told in ("shop is still connected", "books/data", "another one: by-id"):
+    for told in ("shop is still connected", "books/data", "will change: by-id"):
         assert told in made.stderr
     jti = world.ask("/v1/tokens")["items"][0]["jti"]
     assert world.stratoswarm_ok("cluster", "token", "inspect", jti).split()[-2:] == ["zone=south", "shop"]

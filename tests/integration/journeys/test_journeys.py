@@ -45,7 +45,7 @@ RELEASED = {
     "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "cut off or damaged"),
     "a pinned app cannot be restored elsewhere": (
         {"pinned", "restore-file", "node-lost"},
-        "no node can take",
+        "no node can run",
     ),
     "a broken version stays on two nodes": ({"spread", "never-listens", "cli"}, "was called a success"),
     "a failing schedule is no problem": ({"schedule", "exits-at-once"}, "fails, with problems ()"),

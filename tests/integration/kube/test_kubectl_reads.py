@@ -49,7 +49,7 @@ def test_kubectl_shows_what_runs_and_why_the_rest_waits(cluster, version) -> Non
     kubectl("wait", "--for=condition=complete", "job/once")
     rows = {line.split()[0]: line for line in kubectl("get", "all,nodes", "-o", "wide").splitlines() if line}
     assert "2/2" in rows["deployment.apps/web"]
-    assert "9000000 MB asked" in rows["pod/big-0"]
+    assert "9000000 MB requested" in rows["pod/big-0"]
     assert "Ready" in rows["node/n1"]
     described = kubectl("describe", "all,nodes,namespaces", "--show-events")
     assert all(text in described for text in ("web-v1 (2/2 replicas", "FailedScheduling", "RenewTime"))

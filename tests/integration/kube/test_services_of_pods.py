@@ -89,7 +89,7 @@ def test_the_port_of_a_service_leads_to_its_target_port_on_another_node(cluster:
     until_answer(cluster, "api", "web", "web-0 left")
     until_answer(cluster, "api", "api", "api-0 right")
     assert "Warning" not in cluster.warned
-    cluster.until_why("web", "it reaches api at port 80\n")
+    cluster.until_why("web", "this workload reaches api at port 80\n")
 
 
 def test_the_cluster_ip_and_the_variables_of_a_service_lead_to_it(cluster: Home) -> None:

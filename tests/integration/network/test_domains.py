@@ -74,7 +74,10 @@ def until_served(home: Home, url: str) -> None:
 
 def test_the_first_domain_offers_the_proxy_which_needs_a_node_that_may_open_ports(cluster: Home) -> None:
     assert f"web: {SHOP} would not be served: domains are off:" in cluster.deploy(shop(), "--dry-run")
-    assert "domains are off:  stratoswarm domains on" in cluster.deploy(shop())
+    assert (
+        "domains are off; to start the proxy that serves them, run  stratoswarm domains on"
+        in cluster.deploy(shop())
+    )
     for words, said in (((), "far, gate"), (("far",), "far --allow ports")):
         done = cluster.stratoswarm("domains", "on", *words)
         assert (done.returncode, said in done.stderr) == (2, True), done.stderr
@@ -193,10 +196,13 @@ def test_streams_outlive_the_deployment_of_another_application_whose_faults_are_
         assert web.recv(4096) == b"still there"
     assert "https://blog.example.com is served" in said
     why = cluster.until_why(
-        "blog", "nowhere.example.com is not served: it has no certificate: the name leads nowhere"
+        "blog",
+        "nowhere.example.com is not served: the domain has no certificate: the domain does not resolve",
     )
     assert "forbidden by policy" in why
-    assert f"leads to {cluster.visitor.host.address}, whose ports 80 and 443 have to lead to gate" in why
+    assert (
+        f"resolves to {cluster.visitor.host.address}, where ports 80 and 443 must be forwarded to gate" in why
+    )
     taken = cluster.deploy({"app": "copy", "workloads": {"web": server("x", "shop.example.com/x")}}, code=2)
     assert "the domain shop.example.com belongs to the app shop" in taken
     cluster.stratoswarm_ok("stop", "--app", "blog")
@@ -210,7 +216,7 @@ def test_a_certificate_comes_from_a_secret_and_a_bad_one_harms_no_other_domain(c
     }
     assert "SWL-540" in cluster.deploy(wiki, code=5)
     cluster.stratoswarm_ok("secret", "set", "tls", "--file", str(files[0]))
-    assert "the secret tls has no key" in cluster.deploy(wiki)
+    assert "the secret tls contains no unencrypted private key" in cluster.deploy(wiki)
     assert cluster.visitor.ask(SHOP).status == 200
     (both := cluster.directory / "both.pem").write_text("".join(file.read_text() for file in files))
     cluster.stratoswarm_ok("secret", "set", "tls", "--file", str(both))

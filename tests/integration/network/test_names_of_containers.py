@@ -65,7 +65,9 @@ def test_names_lead_both_ways_and_two_services_may_have_one_port(cluster: Home) 
         ("api", "api", "api right"),
     ):
         until_answer(cluster, caller, address, answer)
-    assert "it reaches db as db, shop_db at port 5432\n" in cluster.until_why("web", "reaches api at port 80")
+    assert "this workload reaches db as db, shop_db at port 5432\n" in cluster.until_why(
+        "web", "reaches api at port 80"
+    )
     assert inside(cluster, "web", "wget db:5433; wget db:99").count("Connection refused") == 2
     assert "127.0.0.1" not in inside(cluster, "web", "wget -qO- db:5432/cgi-bin/who")  # which databases trust
 
@@ -99,7 +101,7 @@ def test_an_address_stays_through_a_move_and_a_new_name_reaches_running_containe
         until_answer(cluster, name, f"{address}:5432", "db left")
         until_answer(cluster, name, "cache", "cache left")
     inside(cluster, "cache", "touch /tmp/ill")
-    cluster.until_why("api", "it cannot reach cache: no replica is ready")
+    cluster.until_why("api", "this workload cannot reach cache: no replica is ready")
     for name in ("web", "api"):
         until_answer(cluster, name, "cache", "Connection refused")
 
@@ -138,7 +140,7 @@ def test_another_application_finds_what_is_in_their_external_network_and_nothing
     until_answer(cluster, "gate", "api", "api right")
     until_answer(cluster, "api", "edge-gate-1", "gate left")
     assert not re.search(r"\b(db|web)\b", inside(cluster, "gate", "cat /etc/hosts"))
-    cluster.until_why("api", "the workloads of edge can reach it as api, shop-api-1")
+    cluster.until_why("api", "the workloads of edge can reach this workload as api, shop-api-1")
 
 
 def test_a_node_serves_without_its_coordinator_also_after_its_agent_and_helper_were_killed(

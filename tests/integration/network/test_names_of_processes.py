@@ -180,7 +180,7 @@ def test_others_reach_a_name_with_a_slash_and_cannot_use_the_addresses_of_an_app
     assert node_of(cluster, address, port=7003) != "nas"
     assert ask(cluster, b"get SWARM_NODE_NAME\n", port=int(address.partition(":")[2])) == b""
     second = {"app": "third", "workloads": {"db": process("pi", names=["/Company-DB"])}}
-    assert "the name /company-db leads to store already" in cluster.deploy(second, code=2)
+    assert "the name /company-db is already used by store" in cluster.deploy(second, code=2)
 
 
 def test_no_request_fails_while_a_service_is_moved_and_updated_and_its_own_node_comes_first(
@@ -216,8 +216,8 @@ def test_direct_connections_outlive_the_coordinator_and_end_with_the_removal_of_
         cluster.coordinator.kill()
         assert (node_of(cluster, "NEAR"), node_of(cluster, "GATE", "nas", 7002)) == ("nas", "pi")
         cluster.start_cluster()
-        cluster.until_why("gate", "it reaches near at port 80")
-        cluster.until_why("near", "it reaches gate at port 80")
+        cluster.until_why("gate", "this workload reaches near at port 80")
+        cluster.until_why("near", "this workload reaches gate at port 80")
         lasting.sendall(b"2")
         assert lasting.recv(1) == b"2"
         cluster.desk.mute(cluster.host("nas"))  # which never hears of its removal

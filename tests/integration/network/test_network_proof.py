@@ -91,7 +91,7 @@ class Observer:
             async with session.request(
                 method, f"https://{self._visitor.address}/api", data=body, **named
             ) as answer:
-                is_of_proxy = b"does not answer" in await answer.read()
+                is_of_proxy = b"is not responding" in await answer.read()
                 failure = "" if answer.status == 200 else f"{answer.status}{' of the proxy' * is_of_proxy}"
         except (aiohttp.ClientError, TimeoutError) as error:
             failure = type(error).__name__

@@ -69,9 +69,9 @@ def test_a_published_port_leads_to_each_replica_in_turn(world: World) -> None:
     server = ("--", "/usr/bin/python3", "-c", SERVER)
     own = free_port()
     done = world.stratoswarm("run", "--name", "web", "--replicas", "3", "-p", f"{port}:{own}", *server)
-    assert f"a replica there listens on port {own} already" in done.stderr
+    assert f"another replica on the node already listens on port {own}" in done.stderr
     assert f"next: -p {port}:  " in done.stderr
-    assert f"of web itself has port {own} there" in done.stderr
+    assert f"of web already uses port {own} on that node" in done.stderr
     world.stratoswarm_ok("stop", "web")
     done = world.stratoswarm("run", "--name", "web", "--replicas", "2", "-p", f"{port}:", *server)
     assert f"web is published at 127.0.0.1:{port}" in done.stderr
@@ -241,7 +241,7 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
             said = world.stratoswarm_ok(*words)
             assert told in said, words
             assert f"(process {os.getpid()})" in said
-            assert "the cluster keeps trying" in said
+            assert "the cluster keeps retrying" in said
         world.stratoswarm_ok("stop", "web")
         shop = {"command": list(server[1:]), "ports": [{"publish": port}], "update": {"healthy_for": "1s"}}
         file.write_text(json.dumps({"workloads": {"shop": shop}}))
@@ -280,7 +280,9 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         assert "nothing listens on port 80 of admin yet; see its logs:  stratoswarm logs" in warning
         assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
         assert not _answers(mute := int(ports[0].partition(":")[0]))
-        assert f"of port {mute} found nothing that listens on port 80" in world.stratoswarm_ok("why", "admin")
+        assert f"of port {mute} failed, because nothing was listening on port 80" in world.stratoswarm_ok(
+            "why", "admin"
+        )
         assert "can be reached" not in done.stdout + done.stderr
         (problem,) = eventually(lambda: world.view("problems")["items"], "the problem", deadline_s=40)
         assert problem["detail"] == "replica 0 does not listen on port 80"
@@ -318,7 +320,7 @@ def test_an_update_has_to_open_the_ports_that_the_old_version_has_open(world: Wo
         for bad in ("httpd -f -p 22", "httpd -p 22; httpd -f -p 80 & sleep 2; kill $!; exec sleep 600"):
             done = deploy(bad, "6s")
             assert (done.returncode, world.workload("git")["version"]) == (1, 2), done.stderr
-            assert "does not listen on its ports" in done.stderr
+            assert "not listening on its ports" in done.stderr
         world.stratoswarm_ok("stop", "git")
 
 

@@ -150,7 +150,7 @@ def test_a_cluster_that_was_founded_by_a_clock_far_ahead_is_mended_by_accepting_
     world.device("pi", token=world.token())
     is_back(world, "pi")
     world.restart_coordinator("+0")
-    assert "earlier than the last record of this cluster" in world.stratoswarm("cluster", "status").stderr
+    assert "earlier than the cluster's last record" in world.stratoswarm("cluster", "status").stderr
     is_back(world, "pi")
     world.restart_coordinator("+0", "--accept-clock")
     is_whole(world, "pi")

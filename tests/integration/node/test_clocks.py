@@ -163,7 +163,7 @@ def test_the_machine_of_an_expired_launch_template_says_why_it_is_no_node(
         assert machine.process.wait(timeout=60) == 4
     assert "SWL-128" in machine.output
     assert "launch template" in machine.output
-    assert "so its group gets no new nodes" in world.stratoswarm("cluster", "status").stderr
+    assert "so new machines cannot join with it" in world.stratoswarm("cluster", "status").stderr
     assert world.stratoswarm_ok("audit").count("refuse-join") == 1
 
 
@@ -202,7 +202,7 @@ def test_a_coordinator_whose_clock_goes_back_keeps_its_members_and_says_so(world
     assert world.ask("/v1/cluster")["now_ms"] >= before
     for command in (["cluster", "status"], ["nodes", "ls"]):
         said = world.stratoswarm(*command).stderr
-        assert "earlier than the last record of this cluster" in said
+        assert "earlier than the cluster's last record" in said
         assert "set the clock" in said
     # A newcomer joins at the cluster's time, whatever the clock says.
     newcomer = f"late{len(when)}"

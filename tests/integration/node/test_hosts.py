@@ -126,7 +126,7 @@ def test_n4_a_pulled_cable_moves_the_work_and_putting_it_back_ends_what_is_stale
     down = hosts.wait_state("a", "down", LEASE_S + SLACK_S)
     # The lease began with the last heartbeat: up to 5 s earlier, or a little more if the next one was late.
     assert time.monotonic() - pulled > LEASE_S - 6.0, "down before the lease had lapsed"
-    assert "after 15 s a node counts as down" in down["reason"]
+    assert "a node counts as down after 15 s" in down["reason"]
     for name in ("keep", "single"):
         eventually(lambda name=name: places(hosts, name).isdisjoint({"a"}), f"{name} placed elsewhere")
         eventually(lambda name=name: all_run(hosts, name), f"{name} running elsewhere")

@@ -45,7 +45,7 @@ def test_the_setting_and_a_metered_line_switch_the_mode_and_nodes_ls_says_so(wor
     assert listed.stdout.count("low-data") == 2
     assert "it counts as down only after" in listed.stderr
     refused = world.stratoswarm("nodes", "label", "set", f"{LONG_LEASE}-")
-    assert "sets the label swarmlet/long-lease by itself" in refused.stderr
+    assert "the label swarmlet/long-lease is managed by the coordinator" in refused.stderr
 
 
 def test_the_label_switches_a_connected_node_both_ways_and_stops_no_singleton(world: World) -> None:

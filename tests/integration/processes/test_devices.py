@@ -89,7 +89,7 @@ def garden(tmp_path_factory: pytest.TempPathFactory, sensors: tuple[str, str, st
         world.device("pi-1", token=token, SWARM_DEVICES=f"sensor={sensors[0]},line={line}")
         world.wait_state("pi-1", "ready")
         early = world.stratoswarm("run", "--name", "early", "--device", "sensor", "--", "true")
-        assert "its token did not allow device" in early.stderr
+        assert "join token did not allow device" in early.stderr
         world.stratoswarm_ok("nodes", "readmit", "pi-1", "--allow", "device")
         yield Garden(world, sensors[0], sensors[1], ours)
     finally:
@@ -128,7 +128,7 @@ def test_work_starts_once_its_device_is_plugged_in(garden: Garden, sensors: tupl
         world.device("pi-2", token=world.token("--allow", "device"), SWARM_DEVICES=f"gauge={path}")
         world.wait_state("pi-2", "ready")
         done = world.stratoswarm("run", "--name", "gauge", "--device", "gauge", "--", "sleep", "1000")
-        assert f"gauge cannot be used there: there is no {path}" in done.stderr
+        assert f"gauge cannot be used on the node: there is no {path}" in done.stderr
         away.rename(path)
         eventually(lambda: world.workload("gauge").get("running") == 1, "the start")
         (device,) = (world.node("pi-2") or {})["profile"]["devices"]

@@ -208,7 +208,7 @@ def test_a_node_that_does_not_answer_is_named_by_whatever_asks_it(world: World) 
         assert done.returncode == 3, (words, done.stderr)
         assert "it does not answer" in done.stderr, words
         assert "next: stratoswarm nodes inspect " in done.stderr, words
-    assert "away" in known.stderr or "does not answer: this is what" in known.stderr
+    assert "away" in known.stderr or "does not respond: showing the logs stored" in known.stderr
 
 
 def test_who_follows_one_replica_hears_the_one_that_takes_its_place(world: World) -> None:

@@ -85,7 +85,7 @@ def test_the_command_line_copies_files_and_folders_of_a_failed_task_and_names_wh
     assert "--outputs PATH" in world.stratoswarm("run", "--output", "model.pt", "--", "true").stderr
     assert "only its outputs are kept: out/, last" in world.stratoswarm("cp", "half:other", ".").stderr
     assert "did you mean last?" in world.stratoswarm("cp", "half:lasst", ".").stderr
-    assert "patterns are not expanded" in world.stratoswarm("cp", "half:out*", ".").stderr
+    assert "wildcards are not expanded" in world.stratoswarm("cp", "half:out*", ".").stderr
     assert "repeat --outputs" in world.stratoswarm("run", "--outputs", "a,b", "--", "true").stderr
 
 

@@ -118,8 +118,8 @@ def test_a_node_whose_workloads_cannot_use_its_python_gets_none_and_says_why(
     world.stratoswarm("run", "--name", "hello", "--python", str(script))
     why = world.stratoswarm("why", "hello")
     for told in (why.stdout + why.stderr, world.stratoswarm_ok("nodes", "inspect", "pi-1")):
-        assert "is not open to every user" in told
-        assert "start its agent with a Python that every user may read" in told
+        assert "is not accessible to every user" in told
+        assert "start the node's agent with a Python that every user can read" in told
     assert world.view("nodes", "inspect", "pi-1")["profile"]["python"] is None
 
 

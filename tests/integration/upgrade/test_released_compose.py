@@ -130,7 +130,7 @@ class Shop:
         for app, text in APART.items():
             items, said = self.deploy(app, text, "--dry-run")
             assert {node for item in items.values() for node in item["nodes"]} == {"one", "two"}
-            assert f"{app} is spread over nodes" in said
+            assert f"{app} is spread over several nodes" in said
 
 
 def filled(value: Any, path: str = "") -> Iterator[str]:
@@ -162,7 +162,7 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
         assert "web: not restarted" in said
         assert "working_dir" in said
         changes, said = shop.changes("left", LEFT_OUT)
-        assert "left is spread over nodes" in said
+        assert "left is spread over several nodes" in said
         assert "a runs without shm_size, :ro of volumes" in said
         assert world.workload("c")["running"] == 2
         assert set(shop.changes("left", LEFT_OUT)[0].values()) == {"unchanged"}
@@ -172,10 +172,13 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
         shop.stop_agents()
         shop.update_coordinator()  # which has heard of no agent's features then
         said = world.stratoswarm("deploy", str(tmp_path / "files/left/compose.yaml"), "--dry-run").stderr
-        assert "left is spread over nodes" in said
+        assert "left is spread over several nodes" in said
         assert "a runs without shm_size, :ro of volumes" in said
         (job := tmp_path / "files/left/job.yaml").write_text(f"name: once{JOB}".replace("IMAGE", image))
-        assert "too old to keep single files" in world.stratoswarm("deploy", str(job), "--dry-run").stderr
+        assert (
+            "too old to persist single-file mounts"
+            in world.stratoswarm("deploy", str(job), "--dry-run").stderr
+        )
 
         world.of_devices = TODAY
         shop.start_agents()
@@ -193,7 +196,7 @@ def test_files_of_the_release_deploy_at_each_step_of_an_update(tmp_path: Path) -
             filled(world.view("inspect", "web"))
         )
         _, said = shop.deploy("twice", APART["sum"].replace("0.6", "0.1"), "--dry-run")
-        assert "all replicas of a run on the one node" in said
+        assert "all replicas of a run on the same node" in said
         world.stratoswarm_ok("stop", "--app", "shop")
 
 
@@ -205,7 +208,7 @@ def test_a_job_of_the_second_release_stays_done_with_either_coordinator(tmp_path
         world.of_cluster = TODAY
         assert shop.changes("sum", APART["sum"].replace("0.6", "0.1"), "--dry-run")[0] == {"a": "create"}
         changes, said = shop.changes("shop", JOB)
-        assert (changes, "job writes to /a.txt is gone" in said) == ({"job": "unchanged"}, True)
+        assert (changes, "job makes to /a.txt are lost" in said) == ({"job": "unchanged"}, True)
         shop.update_coordinator()
         changes, said = shop.changes("shop", JOB)
         assert (changes, "is not rerun" in said, "too old" in said) == ({"job": "unchanged"}, True, False)
@@ -230,7 +233,10 @@ def test_what_the_second_release_deployed_keeps_its_values_and_restarts(tmp_path
         )
         changes, said = shop.changes("shop", text)
         assert changes["db"] in {"unchanged", "adjust"}
-        assert ("KEY: still as written" in said, "db: still restarted" in said) == (True, True)
+        assert ("KEY: the value is still passed as written" in said, "db: still restarted" in said) == (
+            True,
+            True,
+        )
         detail = shop.deploy("shop", strict, "--dry-run")[0]["db"]["detail"]
         assert detail == "restart on-failure to never, container cap_drop"
         assert "env KEY" in shop.deploy("shop", text.replace("010", "'8'"), "--dry-run")[0]["db"]["detail"]

@@ -43,5 +43,5 @@ def test_a_port_keeps_its_addresses_until_its_workload_changes(
     assert "unchanged" in home.deploy(app(1))
     home.stratoswarm_ok("scale", "web=2")
     assert has_ipv6(home) is had_ipv6
-    assert ("now open for IPv6" in home.deploy(app(2))) is not had_ipv6
+    assert ("now also open on IPv6" in home.deploy(app(2))) is not had_ipv6
     assert has_ipv6(home)

@@ -283,8 +283,8 @@ def test_only_a_coordinator_that_is_older_keeps_values_from_being_sealed(
         group.hand_over("one")
         said, *found = deploy("mixed")
         assert found == [True, False]
-        assert "commands of mixed repeat them" in said
-        assert "what mixed writes to /users.db is gone" in said
+        assert "commands of mixed contain values of variables" in said
+        assert "changes that mixed makes to /users.db are lost" in said
 
         # The older ones drop a cloud's facts, and must count the record: revisions of objects follow from it.
         with MetadataStandIn("hetzner") as service:

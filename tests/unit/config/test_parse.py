@@ -89,7 +89,7 @@ REFUSED = [
     ("cluster", "host:70000", "the port is not a number from 1 to 65535"),
     ("cluster", "host:", "the port is not a number from 1 to 65535"),
     ("cluster", "300.1.1.1:7946", "the host is neither a name nor an IP address"),
-    ("cluster", "[::1:7946", "the brackets do not hold an IPv6 address"),
+    ("cluster", "[::1:7946", "the brackets must contain an IPv6 address"),
     ("discovery_port", "0", ""),
     ("discovery_port", "+7946", ""),
     ("discovery_port", "\N{ARABIC-INDIC DIGIT SEVEN}", ""),
@@ -141,10 +141,25 @@ REFUSED = [
     ("folders", "films=films", "films needs the whole path of its folder: films=/srv/films"),
     ("folders", "films=/srv/../etc", "films needs the whole path of its folder: films=/srv/films"),
     ("folders", "a=/srv/a,a=/srv/b", "two folders have one name"),
-    ("folders", "all=/", "/ cannot be shared: it would give the device itself to containers"),
-    ("folders", "all=/proc/1", "/proc/1 cannot be shared: it would give the device itself to containers"),
-    ("folders", "engine=/var/run", "/var/run cannot be shared: it holds /var/run, which rules the device"),
-    ("folders", "all=/run:ro", "/run cannot be shared: it holds /run/docker.sock, which rules the device"),
+    ("folders", "all=/", "/ cannot be shared: the folder would give containers control of the whole machine"),
+    (
+        "folders",
+        "all=/proc/1",
+        "/proc/1 cannot be shared: the folder would give containers control of the whole machine",
+    ),
+    (
+        "folders",
+        "engine=/var/run",
+        "/var/run cannot be shared: the folder contains /var/run, which gives control of the whole machine",
+    ),
+    (
+        "folders",
+        "all=/run:ro",
+        (
+            "/run cannot be shared: the folder contains /run/docker.sock, which gives control of the whole"
+            " machine"
+        ),
+    ),
     ("devices", ",".join(f"n{one}=/dev/x" for one in range(33)), "the limit is 32"),
     ("readable_dirs", "/srv,/", "name the directories that are needed, not all of the machine"),
     (

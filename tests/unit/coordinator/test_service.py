@@ -310,7 +310,7 @@ async def test_a_silent_node_goes_down_and_its_work_moves(tmp_path: Path, monkey
         moved = await expect(other, m.Desired)
         assert [(one.epoch, one.replica) for one in moved.assignments] == [(2, 0)]
         shown = await one.admin.until("/v1/nodes/a", lambda node: node["state"] == "down")
-        assert "after 0.6 s a node counts as down" in shown["reason"]
+        assert "a node counts as down after 0.6 s" in shown["reason"]
         await first.greet(observed=(seen,))
         await one.admin.until("/v1/nodes/a", lambda node: node["state"] == "ready")
         work = await one.admin.get("/v1/workloads/w")
@@ -457,7 +457,7 @@ async def test_keys_of_another_cluster_are_refused(tmp_path: Path, part) -> None
     for name in (part, "secrets") if part == "ca" else (part,):
         (mine / name).rename(tmp_path / f"old-{name}")
         (other / name).rename(mine / name)
-    with pytest.raises(SwarmletError, match=r"SWL-611.*another cluster"):
+    with pytest.raises(SwarmletError, match=r"SWL-611.*different clusters"):
         await serve(CoordinatorConfig(mine, ANY), CLOCK, asyncio.Event())
 
 
@@ -475,7 +475,7 @@ async def test_a_directory_with_a_long_path_has_its_socket_elsewhere(tmp_path: P
         aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as session,
         session.get("http://x/v1/cluster") as response,
     ):
-        assert any("too long for a socket" in note for note in (await response.json())["notes"])
+        assert any("too long for a Unix socket" in note for note in (await response.json())["notes"])
     stop.set()
     await running
     assert not Path(path).exists()
@@ -550,7 +550,7 @@ async def test_a_clock_that_was_accepted_is_followed_from_then_on_and_tokens_fro
     async with cluster(tmp_path, clock=Ahead(20)) as one:
         await one.admin.token()
     async with cluster(tmp_path) as one:
-        assert any("earlier than the last record of this cluster" in note for note in one.overview["notes"])
+        assert any("earlier than the cluster's last record" in note for note in one.overview["notes"])
     async with cluster(tmp_path, accept_clock=True) as one:
         (token,) = (await one.admin.get("/v1/tokens"))["items"]
         assert token["state"] == "revoked"

@@ -76,7 +76,9 @@ async def test_a_request_that_no_name_leads_to_opens_nothing(node, want, is_logg
     scene = Scene()
     scene.state.put_hello(node, NetworkHello(port=7947))
     assert (await scene.ask(node, want), scene.opened) == ([ConnectRefused(7)], [])
-    assert ("a node asked for a workload that it may not reach" in caplog.messages) == is_logged
+    assert (
+        "a node tried to connect to a workload that it is not allowed to reach" in caplog.messages
+    ) == is_logged
     assert not any(scene.state._neighbours.values())
 
 

@@ -45,8 +45,8 @@ GOOD = facts.Facts(
 def test_a_python_that_is_closed_to_workloads_is_a_warning() -> None:
     (found,) = checks.python(_device(python_closed="/root"))
     assert found.state == WARNING
-    assert "/root is not open to every user" in found.found
-    assert "a Python that every user may read" in found.fix
+    assert "/root is not accessible to every user" in found.found
+    assert "a Python that every user can read" in found.fix
     assert not list(checks.python(GOOD))
 
 
@@ -186,7 +186,7 @@ CASES = {
         _device(folders=((ListedFolder("films", "/srv/films"), FoundFolder(label="u:r:var_t:s0")),)),
         "folder films",
         "warning",
-        "SELinux keeps containers from /srv/films",
+        "SELinux blocks containers from accessing /srv/films",
     ),
     "an engine of 32 bits on a kernel of 64": (
         GOOD._replace(engine=GOOD.engine._replace(architecture="armv7"), machine="aarch64"),
@@ -297,7 +297,12 @@ def test_the_remedy_for_the_memory_cgroup_names_the_file_of_a_raspberry_pi() -> 
     ("seen", "check", "found", "fix"),
     [
         (_device(own_memory=True), "secrets", "container workloads get no secrets", "-v /dev/shm:/dev/shm"),
-        (_device(low_voltage=True), "power", "every 10 min a service moves elsewhere", "power supply"),
+        (
+            _device(low_voltage=True),
+            "power",
+            "every 10 min one service is moved to another node",
+            "power supply",
+        ),
         (
             _device(kind="raspberry_pi_4", memory_controller="off", kernel_words="/boot/cmdline.txt"),
             "memory limits",
@@ -307,7 +312,7 @@ def test_the_remedy_for_the_memory_cgroup_names_the_file_of_a_raspberry_pi() -> 
         (
             GOOD._replace(network=GOOD.network._replace(metered="wwan0 is a mobile connection")),
             "connection",
-            "metered, as wwan0 is a mobile connection: other nodes get new workloads first",
+            "metered, as wwan0 is a mobile connection: other nodes are preferred for new workloads",
             "",
         ),
     ],

@@ -62,7 +62,7 @@ def submit(**asked):
         (submit(env={"": "x"}), "env, a name (--env) is ''"),
         (submit(replicas=0), "replicas (--replicas) is 0: it may be a whole number from 1 to 10000"),
         (submit(replicas=True), "replicas (--replicas) is true"),
-        (submit(resources={"cpu": 0}), "resources.cpu (--cpu) is 0: it may be above 0 to 4096 cores"),
+        (submit(resources={"cpu": 0}), "resources.cpu (--cpu) is 0: it may be more than 0 and up to 4096 cores"),
         (submit(resources={"memory_mb": 0}), "resources.memory_mb (--memory) is 0: it may be 1 to 64000000"),
         (submit(resources={"disk": 1}), "there is no field 'disk': it may have cpu, memory_mb"),
         (submit(resources=3), "resources is 3: it may be an object with the fields cpu, memory_mb"),

@@ -65,8 +65,8 @@ def test_a_device_has_its_class(kind, cores, memory, node_class):
 
 def test_the_reason_names_what_was_judged():
     assert classified("virtual_machine", 1, 2.05).reason == (
-        "virtual_machine with 1 core and 2.05 GB; judged by size: it has fewer than 4 cores or less than 7.5"
-        " GB of memory"
+        "virtual_machine with 1 core and 2.05 GB; the class is based on CPU and memory: the node has fewer"
+        " than 4 cores or less than 7.5 GB of memory"
     )
     assert classified("laptop", 8, None).reason.startswith(
         "laptop with 8 cores and unknown memory; it is a laptop"
@@ -92,7 +92,9 @@ def test_every_row_of_the_table_is_reached_by_some_device():
         None,
     )
     reasons = {
-        classified(kind, cores, memory).reason.rpartition("; ")[2].removeprefix("judged by size: ")
+        classified(kind, cores, memory)
+        .reason.rpartition("; ")[2]
+        .removeprefix("the class is based on CPU and memory: ")
         for kind in kinds
         for cores in (1, 4, 12, 16)
         for memory in (0.5, 8, 64)

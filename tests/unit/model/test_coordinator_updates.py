@@ -47,4 +47,4 @@ def test_the_leader_comes_last_and_restarts_as_leader_only_when_it_is_alone(
 
 def test_no_coordinator_restarts_during_the_trial_of_another_one() -> None:
     now = group(*[(Part.VOTES, True)] * 4, (Part.FOLLOWS, True), on_trial="1")
-    assert obstacle(now, "2") == obstacle(now, "5") == "1 is trying a new version"
+    assert obstacle(now, "2") == obstacle(now, "5") == "1 is still testing a new version"

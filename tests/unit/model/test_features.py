@@ -36,7 +36,7 @@ def later(**given) -> WorkloadSpec:
 def test_a_node_without_what_a_specification_uses_is_refused_with_the_reason() -> None:
     row = node("n2")
     refused = refuse(demand_of(later()), row, facts_of(row), Usage())
-    assert refused == ("version", "its agent (0.1.0) has no health checks")
+    assert refused == ("version", "the node's agent (0.1.0) does not support health checks")
     assert refuse(demand_of(later()), row, facts_of(row, features=("health",)), Usage()) is None
     assert refuse(demand_of(later(health=None)), row, facts_of(row), Usage()) is None
 
@@ -50,12 +50,12 @@ def test_a_health_check_is_stored_and_sent_as_before_unless_it_says_what_it_rest
     assert b"restart" not in msgspec.msgpack.encode(HealthCheck(http="/up"))
     assert lacking(needs(later()), ("health",)) is None
     telling = needs(later(health=HealthCheck(http="/up", restart=False)))
-    assert lacking(telling, ("health",)) == "health checks that restart nothing"
+    assert lacking(telling, ("health",)) == "health checks that only report and never restart"
 
 
 def test_a_number_of_processes_needs_an_agent_that_heeds_it() -> None:
     asked = needs(spec(container=ContainerOptions(pids=9000)))
-    assert lacking(asked, ("starts",)) == "numbers of processes by choice for containers"
+    assert lacking(asked, ("starts",)) == "process limits for containers"
     assert lacking(asked, ("pids",)) is None
 
 
@@ -64,7 +64,7 @@ def test_what_waits_for_a_feature_is_placed_when_a_node_says_it_has_it() -> None
     cluster.load([node()], [workload()], [])
     cluster.put_workload(msgspec.structs.replace(cluster.workloads["w"], spec=later()))
     decided = plan(cluster, cluster.take_dirty_workloads(), PlanContext(0))
-    assert decided.pending == {"w": "n: its agent (0.1.0) has no health checks"}
+    assert decided.pending == {"w": "n: the node's agent (0.1.0) does not support health checks"}
     cluster.put_workload(msgspec.structs.replace(cluster.workloads["w"], pending_reason="it waits"))
     cluster.take_dirty_workloads()
     cluster.put_features("uid-n", ("health",))

@@ -39,7 +39,7 @@ def test_of_an_unknown_root_nothing_is_believed(nothing: str | None) -> None:
     ("kind", "told", "far", "modes"),
     [
         ("nfs4", "NFS (nfs4)", True, True),
-        ("9p", "a folder of another system, as Windows' drives are (9p)", True, False),
+        ("9p", "a folder shared by another system, such as a Windows drive (9p)", True, False),
         ("cifs", "a Windows share (cifs)", True, False),
         ("exfat", "an exFAT disk (exfat)", False, False),
         ("ext4", "ext4", False, True),

@@ -15,8 +15,11 @@ def test_every_ailment_has_a_meaning_and_a_remedy():
 
 def test_the_worst_is_told_first_and_its_remedy_alone():
     words = ("disk-nearly-full", "disk-read-only")
-    assert explain(words) == "its disk is read-only, so it gets no new workloads; its disk is nearly full"
-    assert advice(words).startswith("check its system log")
+    assert (
+        explain(words)
+        == "the node's disk is read-only, so it gets no new workloads; the node's disk is nearly full"
+    )
+    assert advice(words).startswith("check the node's system log")
     assert explain(()) == advice(()) == ""
 
 

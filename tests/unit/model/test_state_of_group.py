@@ -18,26 +18,30 @@ def one(name: str, part: Part, *, answers: bool = True) -> CoordinatorView:
 @pytest.mark.parametrize(
     ("bears", "items", "said"),
     [
-        (0, [one("a", LEADS)], "if it fails, workloads keep running and no changes are possible"),
+        (
+            0,
+            [one("a", LEADS)],
+            "if this coordinator fails, workloads keep running and no changes are possible",
+        ),
         (
             0,
             [one("a", LEADS), one("pi", WAITS)],
-            "if it fails, workloads keep running and no changes are possible",
+            "if this coordinator fails, workloads keep running and no changes are possible",
         ),
-        (0, [one("a", LEADS), one("b", Part.FOLLOWS)], "with a third one"),
-        (0, [one("a", LEADS), one("b", Part.FOLLOWS), one("c", Part.FOLLOWS)], "without a vote yet: b, c"),
+        (0, [one("a", LEADS), one("b", Part.FOLLOWS)], "needs a third voting member"),
+        (0, [one("a", LEADS), one("b", Part.FOLLOWS), one("c", Part.FOLLOWS)], "not voting yet: b, c"),
         (0, [one("a", VOTES), one("b", VOTES), one("c", VOTES)], "if they can reach each other"),
         (1, [one("a", LEADS), one("b", VOTES), one("pi", ONLY_VOTES)], "stays available when any one fails"),
         (2, [one(name, VOTES) for name in "bcde"] + [one("a", LEADS)], "when any 2 fail together"),
         (
             0,
             [one("a", LEADS), one("b", VOTES), one("b", ONLY_VOTES, answers=False)],
-            "the node b does not answer; if another one fails, workloads keep running",
+            "the node b does not respond; if another member fails, workloads keep running",
         ),
         (
             0,
             [one("a", VOTES), one("b", VOTES, answers=False), one("c", LEADS, answers=False)],
-            "b, c do not answer; no changes are possible until more than half of those that vote answer",
+            "b, c do not respond; no changes are possible until more than half of the voting members respond",
         ),
     ],
 )

@@ -77,17 +77,17 @@ def test_a_day_of_its_own_for_the_end_is_taken_from_the_week() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "has '': it may be days and two times"),
-        ("nights", "has 'nights': it may be days and two times"),
-        ("Sat, Sun 02:00-04:00", "has 'Sat': it may be days and two times"),
-        ("02:00-05:00,", "has '': it may be"),
+        ("", "has '': expected days, a start time and an end time"),
+        ("nights", "has 'nights': expected days, a start time and an end time"),
+        ("Sat, Sun 02:00-04:00", "has 'Sat': expected days, a start time and an end time"),
+        ("02:00-05:00,", "has '': expected"),
         ("Mo 02:00-05:00", "'Mo' is not a day: Mon, Tue"),
         ("25:00-26:00", "25:00 is not a time"),
         ("02:60-03:00", "02:60 is not a time"),
-        ("24:00-02:00", "a day begins at 00:00"),
-        ("02:00-02:00", "it ends when it begins; a whole day is 00:00-24:00"),
-        ("Mon-Fri 22:00-Sat 06:00", "begins on one: Sat 22:00-Sun 06:00"),
-        ("22:00-Sat 06:00", "begins on one: Sat 22:00-Sun 06:00"),
+        ("24:00-02:00", "a window cannot start at 24:00 (use 00:00)"),
+        ("02:00-02:00", "the start and end times are equal; a whole day is 00:00-24:00"),
+        ("Mon-Fri 22:00-Sat 06:00", "a single start day (Sat 22:00-Sun 06:00)"),
+        ("22:00-Sat 06:00", "a single start day (Sat 22:00-Sun 06:00)"),
     ],
 )
 def test_what_cannot_be_is_refused_with_an_example(text: str, said: str) -> None:

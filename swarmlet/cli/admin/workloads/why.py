@@ -20,12 +20,14 @@ from swarmlet.model.engines import untested
 from swarmlet.model.names import few
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import on_nodes
-from swarmlet.model.views import NetworkView, PlacementView, ScoreView, WorkloadView
+from swarmlet.model.views import NetworkView, PlacementView, WorkloadView
 
 #: Replicas that are explained one by one.
 _ONE_BY_ONE = 4
 #: Nodes that are named for one reason.
 _NAMED = 4
+#: Of later replicas the coordinator may keep only the score of the chosen node.
+_WITH_ALL_SCORES = 16
 #: What it means that a node is ahead of another in a part of the score.
 _ADVANTAGES = {
     "free cpu": "had a larger share of its CPU free",
@@ -159,7 +161,7 @@ def explained(decision: PlacementView) -> list[str]:
     elif decision.scores and decision.scores[0].node != decision.node:
         lines.append(f"replica {decision.replica} is on {decision.node}, with the rest of its app")
     elif decision.scores:
-        lines.append(f"replica {decision.replica} is on {decision.node}: {_why_chosen(decision.scores)}")
+        lines.append(f"replica {decision.replica} is on {decision.node}: {_why_chosen(decision)}")
     else:
         lines.append(f"replica {decision.replica} is on {decision.node}")
     reasons: defaultdict[str, list[str]] = defaultdict(list)
@@ -171,10 +173,12 @@ def explained(decision: PlacementView) -> list[str]:
     return lines
 
 
-def _why_chosen(scores: Sequence[ScoreView]) -> str:
+def _why_chosen(decision: PlacementView) -> str:
     """Return in words what the first node had over the next best one when the replica was placed."""
-    best, *others = scores
+    best, *others = decision.scores
     if not others:
+        if decision.replica >= _WITH_ALL_SCORES:
+            return "the best of the nodes that could run the replica"
         return "no other node could run the replica"
     second = max(others, key=lambda score: score.total)
     if best.total == second.total:

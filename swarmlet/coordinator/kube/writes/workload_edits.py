@@ -109,7 +109,7 @@ class WorkloadEdit:
             is_internal = after["spec"].get("type") in {None, "ClusterIP"}
             if is_internal and not remarks and not any(map(_has_names, self._rows.values())):
                 reason = f"{self._key.name} is not in an app, or does not use its app's service names"
-                self._staging.warnings.append(f"the name {service.name} will not resolve: {reason}")
+                self._staging.warnings.append(f"the name {service.name} does not resolve: {reason}")
         return service in new.uses
 
     async def _deploy(self, old: Converted, new: Converted, replicas: int | None) -> bool:

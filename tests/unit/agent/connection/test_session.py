@@ -242,7 +242,7 @@ def test_a_member_learns_the_time_by_which_its_certificate_has_ended():
     """So that it renews at its next look: the coordinator's clock may have been set since the challenge."""
     drive = ready()
     before = len(drive.all(Learn))
-    drive.feed(Refused("SWL-203", {"detail": "it has expired: renew it"}, NOW_MS + 9))
+    drive.feed(Refused("SWL-203", {"detail": "the certificate has expired and must be renewed"}, NOW_MS + 9))
     assert drive.all(Learn)[before:] == [Learn(NOW_MS + 9)]
     assert drive.feed(RenewalDue()).all(RequestRenewal)
     assert drive.session.state is State.READY

@@ -26,7 +26,10 @@ def test_a_question_names_a_cluster_that_is_elsewhere(monkeypatch, capsys, conte
 
 @pytest.mark.parametrize(
     ("stdin", "said"),
-    [(Person("\n"), "you did not agree"), (io.StringIO("y\n"), "it is gone in the context")],
+    [
+        (Person("\n"), "cancelled, because you did not confirm"),
+        (io.StringIO("y\n"), "it is gone in the context"),
+    ],
 )
 def test_who_says_no_or_cannot_be_asked_keeps_everything(monkeypatch, stdin, said) -> None:
     monkeypatch.setattr("sys.stdin", stdin)

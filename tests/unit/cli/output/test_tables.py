@@ -89,21 +89,21 @@ def test_a_node_that_gets_no_work_says_so_in_a_word(health, disk_free, status):
 @pytest.mark.parametrize(
     ("health", "told", "status", "why"),
     [
-        (1, ("low-voltage",), "ready,low-voltage", "its supply voltage is too low"),
+        (1, ("low-voltage",), "ready,low-voltage", "the node's supply voltage is too low"),
         (
             1,
             ("hot", "disk-nearly-full"),
             "ready,hot,disk-nearly-full",
-            "throttled because it is too hot, so others get new workloads first",
+            "throttled because it is too hot, so other nodes are preferred for new workloads",
         ),
         (
             2,
             ("disk-read-only", "hot"),
             "ready,disk-read-only,hot",
-            "read-only, so it gets no new workloads; its CPU",
+            "read-only, so it gets no new workloads; the node's CPU",
         ),
-        (2, ("low-voltage",), "ready,disk-unwritable,low-voltage", "it cannot write its disk"),
-        (1, ("smoke",), "ready,smoke", "it says smoke"),
+        (2, ("low-voltage",), "ready,disk-unwritable,low-voltage", "the node cannot write to its disk"),
+        (1, ("smoke",), "ready,smoke", "the node reports smoke"),
         (0, ("hot",), "ready", ""),
     ],
 )

@@ -633,9 +633,9 @@ async def test_what_waits_says_why(tmp_path) -> None:
         )
         _, shown = await client.ask("GET", "/v1/workloads/work")
         assert shown["state"] == "pending"
-        assert "pi: 64 cores asked, 4 of 4 free" in shown["reason"]
+        assert "pi: 64 cores requested, 4 of 4 free" in shown["reason"]
         assert shown["placement"][0]["refused"] == [
-            {"node": "pi", "filter": "cpu", "reason": "64 cores asked, 4 of 4 free"}
+            {"node": "pi", "filter": "cpu", "reason": "64 cores requested, 4 of 4 free"}
         ]
         assert await client.error("GET", "/v1/workloads/work/logs") == (409, "SWL-500")
 
@@ -682,7 +682,7 @@ async def test_a_name_in_use_is_refused_and_free_again_once_it_ended(tmp_path) -
         ({"command": [""]}, "command, number 1"),
         ({"replicas": 0}, "from 1 to 10000"),
         ({"replicas": 100_000}, "from 1 to 10000"),
-        ({"resources": {"cpu": -1}}, "above 0 to 4096"),
+        ({"resources": {"cpu": -1}}, "more than 0 and up to 4096"),
         ({"resources": {"gpu": 1}}, "no field"),
         ({"env": {f"K{number}": "v" * 4000 for number in range(20)}}, "larger than 58 KiB"),
         ({"command": ["x" * 60_000]}, "at most 57344 characters"),
@@ -877,7 +877,7 @@ async def test_lines_of_an_agent_that_tells_no_times_come_without(tmp_path) -> N
         client.nodes.written = [b"one\ntw", b"o"]
         _, text = await client.ask("GET", "/v1/workloads/work/lines?since=3")
         assert [line for line in text.splitlines() if line[0] != ord("-")] == [b"0.1 0 o one", b"0.1 0 O two"]
-        assert b"pi: its agent is too old to tell when lines were written" in text
+        assert b"pi: the node's agent is too old to report timestamps" in text
 
 
 async def test_lines_say_which_output_is_gone(tmp_path) -> None:

@@ -239,7 +239,7 @@ async def test_advice_for_work_that_fits_nowhere_names_what_stands_in_its_way(tm
         pinned = {**SERVICE, "name": "db", "constraints": ["name==nas"]}
         await replicas(client, (await deploy(client, pinned))[0])
         _, refusal = await client.ask("POST", "/v1/workloads/db/migrate", {"node": "pi"})
-        assert refusal["error"]["next"].startswith("change its constraints")
+        assert refusal["error"]["next"].startswith("change the workload's constraints")
         nowhere = {"app": "blog", "dry_run": True, "workloads": [{**pinned, "constraints": ["name==gone"]}]}
         (item,) = (await client.ask("POST", "/v1/deployments", nowhere))[1]["items"]
         assert item["remedy"] == "change the constraints, which no node meets: name==gone"
@@ -281,7 +281,7 @@ async def test_a_version_that_never_listens_is_rolled_back_at_its_deadline(tmp_p
         await observe(client, new, State.RUNNING)
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         (problem,) = await listed(client)
-        assert "does not listen on its ports; version 1 is still running" in problem["detail"]
+        assert "not listening on its ports; version 1 is still running" in problem["detail"]
         assert problem["cause"] == {"kind": "not-listening"}
 
 
@@ -337,7 +337,7 @@ async def test_a_version_that_came_back_is_still_rolled_back_when_it_keeps_exiti
             await observe(client, second, State.PREPARING, restarts=restarts, **EXITED)
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         problem, *_ = (one for one in await listed(client) if one["kind"] == "update-failed")
-        assert "version 2 failed too after the rollback: soon after its update" in problem["detail"]
+        assert "version 2 also failed after the rollback: soon after its update" in problem["detail"]
         history = await client.parts.store.read(revisions.of_workload, workload_id)
         assert [bool(one.failure) for one in history] == [False, *[True] * (1 + bad_updates)]
 
@@ -440,7 +440,7 @@ async def test_advice_for_a_file_has_no_options_of_run(tmp_path) -> None:
         large = {**SERVICE, "name": "db", "resources": {"memory_mb": 900_000}}
         tried = {"app": "shop", "dry_run": True, "workloads": [large]}
         (item,) = (await client.ask("POST", "/v1/deployments", tried))[1]["items"]
-        assert item["remedy"].startswith("in the file, ask for at most  memory: ")
+        assert item["remedy"].startswith("in the file, request at most  memory: ")
 
 
 async def test_a_version_that_keeps_exiting_is_reported_and_rolled_back_while_a_node_is_down(

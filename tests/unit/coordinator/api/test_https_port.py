@@ -272,7 +272,7 @@ def as_user(*names: str) -> list[tuple[str, str]]:
 
 async def test_a_request_is_of_whom_a_proxy_has_signed_in(tmp_path, caplog) -> None:
     async with outside(tmp_path, proxies=HERE) as far:
-        assert "each program on this machine can be any person" in caplog.text
+        assert "any program on this machine can impersonate any user" in caplog.text
         token = await far.token("ci", Granted.ADMIN)
         await far.parts.apply(AddPrincipal, name="ana", kind=PrincipalKind.PERSON, role=Granted.VIEWER)
 

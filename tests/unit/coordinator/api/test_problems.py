@@ -127,7 +127,7 @@ async def test_a_service_that_keeps_ending_is_down_and_those_that_wait_alike_are
         await client.parts.until(
             lambda: sum(bool(one.pending_reason) for one in client.parts.cluster.workloads.values()) == 5
         )
-        assert await summaries(client) == ["work keeps restarting", "a, b, c and 2 more wait"]
+        assert await summaries(client) == ["work keeps restarting", "a, b, c and 2 more are waiting"]
 
 
 async def test_an_update_that_was_taken_back_is_a_problem_until_the_next_one(tmp_path) -> None:
@@ -171,4 +171,4 @@ async def test_why_names_a_stopped_service_of_the_application(tmp_path) -> None:
         await client.ask("POST", "/v1/deployments", body)
         await client.ask("POST", "/v1/workloads/db/stop", {})
         (reach,) = (await client.ask("GET", "/v1/workloads/web"))[1]["network"]["reaches"]
-        assert (reach["names"], reach["why"]) == (["db"], "it is stopped")
+        assert (reach["names"], reach["why"]) == (["db"], "that workload is stopped")

@@ -65,7 +65,7 @@ async def test_ten_versions_are_kept(tmp_path) -> None:
         await client.parts.apply(Prune)
         assert [one["version"] for one in await versions(client)] == [*range(14, 14 - revisions.MOST, -1)]
         _, refused = await client.ask("POST", "/v1/workloads/web/rollback", {"version": 2})
-        assert "version 2 of web is not kept" in refused["error"]["what"]
+        assert "version 2 of web is not in the update history" in refused["error"]["what"]
         assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 5}))[0] == 200
 
 
@@ -109,7 +109,7 @@ async def test_what_people_do_to_work_and_devices_has_words(tmp_path) -> None:
             ("POST", "workloads/web/scale", {"replicas": 2}, "scaled web to 2 replicas."),
             ("POST", "workloads/web/restart", {}, "restarted web."),
             ("POST", "workloads/web/update", {"action": "pause"}, "paused the update of web."),
-            ("POST", "workloads/web/update", {"action": "revert"}, "took web back."),
+            ("POST", "workloads/web/update", {"action": "revert"}, "rolled back web."),
             ("POST", "workloads/web/stop", {}, "stopped web."),
             ("PATCH", "nodes/pi/labels", {"labels": {"a": "b", "c": None}}, "labelled pi a=b, c-."),
             ("POST", "nodes/pi/availability", {"availability": "cordoned"}, "kept new workloads off pi."),
@@ -185,7 +185,7 @@ async def test_a_pasted_text_is_sealed_for_its_author_and_administrators_and_goe
             0,
             1,
         ]
-        assert "ana pasted the text" in await ask("PUT", "workloads/web/file", bob, {"text": ""})
+        assert "ana pasted the file" in await ask("PUT", "workloads/web/file", bob, {"text": ""})
         await far.parts.apply(RemovePrincipal, name="ana")
         ana = await far.token("ana", Granted.OPERATOR)
         assert ["hunter2" in await ask("GET", "workloads/web/file", who) for who in (ana, root)] == [0, 1]

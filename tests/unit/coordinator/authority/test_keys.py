@@ -59,7 +59,10 @@ def test_the_key_of_another_cluster_is_no_backup(directory: Path) -> None:
     hold_something_sealed(directory)
     kek = (directory / "secrets/kek").read_bytes()
     (directory / coordinator_paths.DATA_KEYS).write_text(DataKeys.new().to_text(kek))
-    assert f"{directory / coordinator_paths.DATA_KEYS} is of another cluster" in backed_up(directory)
+    assert (
+        f"{directory / coordinator_paths.DATA_KEYS} and the database belong to different clusters"
+        in backed_up(directory)
+    )
 
 
 def test_a_key_that_is_turned_while_a_backup_is_made_is_in_it(directory: Path, tmp_path: Path) -> None:

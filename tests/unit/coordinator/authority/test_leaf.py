@@ -52,7 +52,9 @@ async def test_without_the_roots_key_it_is_said_what_is_missing_until_it_is_back
     key.unlink()
     leaf = Leaf(authority, files, Timekeeper(Hands(NOW_MS + 400 * ca.DAY_MS), NOW_MS))
     assert not await leaf.renew_intermediate()
-    assert "copy ca/root.key back for one start" in str(leaf.notes()[0])
+    assert "put ca/root.key back into the data directory, and restart the coordinator once" in str(
+        leaf.notes()[0]
+    )
     key.write_bytes(kept)
     assert await leaf.renew_intermediate()
     assert leaf.notes() == []

@@ -114,7 +114,7 @@ def test_a_pipe_that_breaks_is_not_spoken_of_as_a_file(cluster: Path) -> None:
     told = caught.value
     assert (told.code, "broken pipe" in told.what) == ("SWL-622", True)
     assert "the output so far is not a backup" in told.unchanged
-    assert "behind the pipe" in told.next
+    assert "that reads the pipe" in told.next
 
 
 @pytest.mark.parametrize("share", [0, 0.5, 1])
@@ -182,7 +182,7 @@ def test_what_stood_there_stays_until_the_new_backup_is_whole(cluster: Path, tmp
     assert (told.code, file.read_text()) == ("SWL-622", "yesterday's")
     assert "secrets/kek is missing" in told.what
     (cluster / "secrets/kek").write_bytes(os.urandom(32))
-    assert "does not open" in refusal(cluster, str(file)).what
+    assert "cannot be decrypted" in refusal(cluster, str(file)).what
     assert file.read_text() == "yesterday's"
     assert sorted(one.name for one in tmp_path.iterdir()) == ["backup.tar", "cluster"]
 

@@ -112,17 +112,17 @@ def huge(whole: bytes) -> bytes:
 
 
 BAD: dict[str, tuple[Callable[[bytes], bytes], str, str]] = {
-    "empty": (lambda _: b"", "it is empty", "another copy"),
-    "a note": (lambda _: b"dear diary\n", "not a backup of a cluster", "cluster backup"),
-    "cut in its first block": (lambda whole: whole[:100], "cut short", "another copy"),
-    "text": (lambda _: b"dear diary\n" * 1000, "not a backup of a cluster", "cluster backup"),
-    "another program's archive": (of_another, "archive of something else", "cluster backup"),
+    "empty": (lambda _: b"", "the file is empty", "another copy"),
+    "a note": (lambda _: b"dear diary\n", "the file is not a cluster backup", "cluster backup"),
+    "cut in its first block": (lambda whole: whole[:100], "truncated", "another copy"),
+    "text": (lambda _: b"dear diary\n" * 1000, "the file is not a cluster backup", "cluster backup"),
+    "another program's archive": (of_another, "the archive is not a cluster backup", "cluster backup"),
     "compressed": (gzip.compress, "compressed", "gunzip -c"),
     "of a newer form": (newer, "version 9.1", "install"),
-    "cut in its database": (lambda whole: whole[:-5000], "cut short", "another copy"),
-    "cut at its end": (lambda whole: whole[:-1], "cut short", "another copy"),
-    "with another file": (with_more, "something beside", "another copy"),
-    "with an endless file": (huge, "bytes long", "another copy"),
+    "cut in its database": (lambda whole: whole[:-5000], "truncated", "another copy"),
+    "cut at its end": (lambda whole: whole[:-1], "truncated", "another copy"),
+    "with another file": (with_more, "unexpected data", "another copy"),
+    "with an endless file": (huge, "invalid size", "another copy"),
 }
 
 
@@ -160,7 +160,7 @@ def test_a_changed_digest_of_the_database_is_no_wrong_passphrase(backup: Path, t
     whole = backup.read_bytes()
     at = whole.index(b"  cluster.db\n") - 1
     (tmp_path / "bad.tar").write_bytes(whole[:at] + (b"0" if whole[at] != 0x30 else b"1") + whole[at + 1 :])
-    assert "cluster.db is damaged" in refusal(tmp_path / "bad.tar", tmp_path / "new").what
+    assert "cluster.db in the backup is damaged" in refusal(tmp_path / "bad.tar", tmp_path / "new").what
 
 
 def test_one_changed_byte_of_a_header_is_found(backup: Path) -> None:

@@ -24,16 +24,16 @@ def test_a_pair_has_the_certificates_apart_from_the_key_which_it_never_shows(nam
     ("name", "pem", "why"),
     [
         (SHOP, KEY, "no certificate"),
-        (SHOP, CHAIN, "no key"),
-        (SHOP, CHAIN + self_signed(SHOP)[1], "the key of another certificate"),
-        (SHOP, b"".join(self_signed(SHOP, curve=ec.SECP256K1)), "a key that browsers do not know"),
+        (SHOP, CHAIN, "no unencrypted private key"),
+        (SHOP, CHAIN + self_signed(SHOP)[1], "a key that does not match the certificate"),
+        (SHOP, b"".join(self_signed(SHOP, curve=ec.SECP256K1)), "a type of key that browsers do not support"),
         ("example.com", CHAIN + KEY, r"a certificate for \*.example.com"),
         (f"www.{SHOP}", CHAIN + KEY, r"a certificate for \*.example.com"),
     ],
     ids=["key", "certificate", "other key", "curve", "above", "below"],
 )
 def test_a_secret_that_caddy_or_browsers_would_refuse_is_named_with_the_reason(name, pem, why) -> None:
-    with pytest.raises(ValueError, match=f"has {why}"):
+    with pytest.raises(ValueError, match=f"(has|contains) {why}"):
         key_pair(name, pem)
 
 

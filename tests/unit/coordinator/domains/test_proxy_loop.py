@@ -84,7 +84,7 @@ async def test_a_refusal_of_caddy_ends_with_the_domain_that_caused_it(monkeypatc
     proxy.code = 400
     proxy.named.run(service("blog/web", domains=(Domain("blog.local"),)), "far")
     await proxy.round()
-    assert proxy.status.trouble == "Caddy refuses its configuration: too old"
+    assert proxy.status.trouble == "Caddy rejected its configuration: too old"
     proxy.code = 200
     proxy.named.run(service("blog/web"), "far")
     await proxy.round()
@@ -100,7 +100,7 @@ async def test_a_certificate_that_only_caddy_refuses_harms_no_other_domain(monke
     domains = Domain("a.lan", certificate="odd"), Domain("b.lan", certificate="good")
     proxy.named.run(service("blog/web", domains=domains), "far")
     assert sorted(await proxy.round()) == ["/load", "/load", "b.lan", "shop.local"]
-    why = "the secret odd has a certificate that Caddy refuses: x509: negative serial number"
+    why = "the secret odd contains a certificate that Caddy rejected: x509: negative serial number"
     assert (proxy.status.trouble, proxy.status.unusable) == ("", {"a.lan": why})
 
 

@@ -47,7 +47,7 @@ PI = node("pi", labels={"zone": "garden", "arch": "mine"}, profile=profile(arch=
         ("label.zone==garden", None),
         ("label.arch==mine", None),
         ("zone!=garden", "the constraint zone!=garden is not met (the node's zone is garden)"),
-        ("rack==1", "the constraint rack==1 is not met (the node has no rack)"),
+        ("rack==1", "the constraint rack==1 is not met (the node has no value for rack)"),
         ("rack!=1", None),
         ("zone==", "the constraint zone== is not met (the node's zone is garden)"),
     ],
@@ -67,7 +67,7 @@ def test_a_label_without_a_value_is_told_as_such() -> None:
     "text", ["", "zone", "zone=garden", "==x", "a b==c", "zone>3", "label.==x", "x" * 64 + "==1"]
 )
 def test_what_is_no_constraint_says_what_would_be(text) -> None:
-    with pytest.raises(ValueError, match=r"KEY==VALUE|names no label"):
+    with pytest.raises(ValueError, match=r"KEY==VALUE|has no label name"):
         parse_constraint(text)
 
 
@@ -83,8 +83,8 @@ def test_any_text_is_a_constraint_or_refused(text) -> None:
 @pytest.mark.parametrize(
     ("availability", "why"),
     [
-        (Availability.CORDONED, "an administrator has cordoned it"),
-        (Availability.DRAINING, "an administrator has drained it"),
+        (Availability.CORDONED, "an administrator has cordoned the node"),
+        (Availability.DRAINING, "an administrator has drained the node"),
     ],
 )
 def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availability, why: str) -> None:
@@ -101,13 +101,16 @@ def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availabilit
         (
             ("device",),
             (),
-            "its owner does not share i2c: SWARM_DEVICES on the node lists what workloads may use",
+            (
+                "the node's owner does not share i2c: SWARM_DEVICES on the node lists the devices that workloads"
+                " may use"
+            ),
         ),
-        ((), (Lent("i2c"),), "its token did not allow device"),
+        ((), (Lent("i2c"),), "the node's join token did not allow device"),
         (
             ("device",),
             (Lent("i2c", "there is no /dev/i2c-*"),),
-            "i2c cannot be used there: there is no /dev/i2c-*",
+            "i2c cannot be used on the node: there is no /dev/i2c-*",
         ),
     ],
 )
@@ -123,12 +126,18 @@ def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabiliti
         (Lent("films", path="/srv/films"), None),
         (
             Lent("films"),
-            "it does not share the folder films; run  swarmlet share films=/PATH  there",
+            (
+                "the node does not share the host folder films; to share it, run  swarmlet share films=/PATH  on"
+                " that node"
+            ),
         ),
-        (Lent("films", "it is gone", path="/srv/films"), "the folder films cannot be used there: it is gone"),
+        (
+            Lent("films", "it is gone", path="/srv/films"),
+            "the host folder films cannot be used on the node: it is gone",
+        ),
         (
             Lent("films", "", path="/srv/films", read_only=True),
-            "it shares the folder films read-only",
+            "the node shares the host folder films read-only",
         ),
     ],
 )
@@ -141,9 +150,9 @@ def test_work_with_a_folder_goes_where_that_is_lent(lent, why) -> None:
 @pytest.mark.parametrize(
     ("health", "ailments", "why"),
     [
-        (Health.FAILING, ("disk-read-only", "hot"), "its disk is read-only"),
-        (Health.FAILING, ("low-voltage",), "its disk is full or cannot be written"),
-        (Health.FAILING, (), "its disk is full or cannot be written"),
+        (Health.FAILING, ("disk-read-only", "hot"), "the node's disk is read-only"),
+        (Health.FAILING, ("low-voltage",), "the node's disk is full or not writable"),
+        (Health.FAILING, (), "the node's disk is full or not writable"),
         (Health.DEGRADED, ("hot",), None),
     ],
 )
@@ -179,16 +188,16 @@ def test_a_node_lends_its_limits_or_its_hardware_less_a_reserve(row, expected) -
             {"memory_mb": 100.0},
             [Resources()],
             Resources(),
-            "all asked, as --memory is not given, 0 of 100 MB free",
+            "all requested (the default without --memory), 0 of 100 MB free",
         ),
-        ({"memory_mb": 100.0}, [Resources()], Resources(memory_mb=1), "1 MB asked, 0 of 100 MB free"),
+        ({"memory_mb": 100.0}, [Resources()], Resources(memory_mb=1), "1 MB requested, 0 of 100 MB free"),
         (
             {"cpu_cores": 1.0},
             [Resources(cpu=0.5)],
             Resources(),
-            "all asked, as --cpu is not given, 0.5 of 1 free",
+            "all requested (the default without --cpu), 0.5 of 1 free",
         ),
-        ({"cpu_cores": 1.0}, [Resources()], Resources(cpu=0.1), "0.1 cores asked, 0 of 1 free"),
+        ({"cpu_cores": 1.0}, [Resources()], Resources(cpu=0.1), "0.1 cores requested, 0 of 1 free"),
         ({}, [Resources(), Resources()], Resources(), None),
     ],
 )
@@ -223,11 +232,14 @@ def test_small_programs_that_state_no_need_run_side_by_side_on_a_limited_node() 
     lent = {"memory_mb": 256.0}
     process, container = Kind.PROCESS, Kind.CONTAINER
     assert crowd(lent, [process] * 7, process) == ""
-    assert crowd(lent, [process] * 8, process) == "32 MB asked, as --memory is not given, 0 of 256 MB free"
+    assert (
+        crowd(lent, [process] * 8, process)
+        == "32 MB requested (the default without --memory), 0 of 256 MB free"
+    )
     assert crowd({"cpu_cores": 0.5}, [process] * 7, process) == ""
     assert crowd(lent, [container] * 7, container) == ""
     both = [container] * 4 + [process] * 4
-    assert crowd(lent, both, container) == "32 MB asked, as --memory is not given, 0 of 256 MB free"
+    assert crowd(lent, both, container) == "32 MB requested (the default without --memory), 0 of 256 MB free"
 
 
 def test_python_goes_where_its_packages_run() -> None:
@@ -251,8 +263,8 @@ def test_python_goes_where_its_packages_run() -> None:
         ("manylinux_2_41_x86_64", ("python-builds",), ""),
         ("manylinux_2_31_x86_64", ("python-builds",), "for which no packages were uploaded"),
         ("manylinux_2_41_aarch64", ("python-builds",), "for which no packages were uploaded"),
-        (msgspec.UNSET, ("python-builds",), "its agent sees no glibc"),
-        (msgspec.UNSET, (), "way to choose the version of Python"),
+        (msgspec.UNSET, ("python-builds",), "agent found no glibc"),
+        (msgspec.UNSET, (), "choosing the Python version"),
     ],
 )
 def test_a_standalone_python_goes_where_the_machines_glibc_runs_it(glibc, features, reason) -> None:
@@ -274,8 +286,10 @@ def test_a_node_whose_python_is_closed_to_workloads_takes_none_that_is_python() 
     refused = told(Kind.PYTHON)
     assert refused is not None
     assert refused.filter == "python"
-    assert "/root is not open to every user" in refused.reason
-    assert "start its agent with a Python that every user may read, or run a container" in refused.reason
+    assert "/root is not accessible to every user" in refused.reason
+    assert (
+        "start the node's agent with a Python that every user can read, or use a container" in refused.reason
+    )
     assert told(Kind.PROCESS) is None
 
 
@@ -296,11 +310,11 @@ T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="its driver does not
     ("there", "allowed", "taken", "asked", "why"),
     [
         ((T4, T4), True, 1, 1, None),
-        ((T4, T4), True, 2, 1, "1 GPU asked, 0 of 2 free"),
-        ((T4, T4, DARK), True, 0, 3, "3 GPUs asked, 2 of 2 free"),
-        ((T4,), False, 0, 1, "its token did not allow gpu"),
-        ((), True, 0, 1, "it has no GPU"),
-        ((DARK,), True, 0, 1, "workloads cannot use its GPU: its driver does not run"),
+        ((T4, T4), True, 2, 1, "1 GPU requested, 0 of 2 free"),
+        ((T4, T4, DARK), True, 0, 3, "3 GPUs requested, 2 of 2 free"),
+        ((T4,), False, 0, 1, "the node's join token did not allow gpu"),
+        ((), True, 0, 1, "the node has no GPU"),
+        ((DARK,), True, 0, 1, "workloads cannot use the node's GPU: its driver does not run"),
         ((), False, 0, 0, None),
     ],
 )
@@ -316,14 +330,14 @@ def test_gpus_are_whole_and_each_is_the_work_of_one(there, allowed, taken, asked
 def test_a_node_without_a_gpu_is_no_place_for_work_with_gpus_however_idle_it_is() -> None:
     """A daemon does not wait for a replica there."""
     asked = demand_of(workload(resources=Resources(gpus=1)).spec)
-    assert barred(asked, facts_of(node(), features=names())) == NodeRefusal("gpu", "it has no GPU")
+    assert barred(asked, facts_of(node(), features=names())) == NodeRefusal("gpu", "the node has no GPU")
 
 
 def test_an_agent_of_the_first_release_is_given_no_work_with_gpus() -> None:
     row = node(profile=profile(gpus=(T4,)), capabilities=("gpu",))
     refused = refuse(demand_of(workload(resources=Resources(gpus=1)).spec), row, facts_of(row), Usage())
     assert refused is not None
-    assert refused.reason == "its agent (0.1.0) has no GPUs for its workloads"
+    assert refused.reason == "the node's agent (0.1.0) does not support GPUs for workloads"
 
 
 def test_work_that_needs_no_gpu_would_rather_go_where_none_is() -> None:
@@ -345,7 +359,7 @@ def test_a_model_of_gpu_can_be_asked_for(text, reason) -> None:
     assert explain(parse_constraint(text), node(profile=profile(gpus=(T4, T4)))) == reason
     assert (
         explain(parse_constraint(text), node())
-        == f"the constraint {text} is not met (the node has no gpu_model)"
+        == f"the constraint {text} is not met (the node has no value for gpu_model)"
     )
 
 

@@ -42,5 +42,5 @@ def test_a_coordinator_that_is_not_found_names_its_old_and_its_new_address():
     others = [CoordinatorView(name=name, answers=False, **usual) for name in ("box2", "box3")]
     items = (CoordinatorView(name="box1", answers=True, new_api=NEW, **usual), *others)
     said = state_of_group(CoordinatorList(items=items, bears=0))
-    assert f"box1 has {NEW} now, and the others look for it at {OLD}" in said
-    assert "start them" not in said
+    assert f"box1 now has the address {NEW}, but the other coordinators expect it at {OLD}" in said
+    assert "start the missing members" not in said

@@ -54,7 +54,7 @@ def test_the_usual_port_needs_no_words(tmp_path) -> None:
 def test_a_taken_usual_port_moves_says_so_and_is_remembered(tmp_path) -> None:
     first = listen(Engine(7946), None, WISH, Flood(), tmp_path)
     assert first.endpoints == ("127.0.0.1:40001",)
-    assert str(first.start_notes[0]).startswith("port 7946 is taken")
+    assert str(first.start_notes[0]).startswith("port 7946 is in use")
     again = listen(Engine(), None, WISH, Flood(), tmp_path)
     assert again.endpoints == ("127.0.0.1:40001",)
     assert str(again.start_notes[0]) == "the cluster listens on port 40001, as last time, not on 7946"
@@ -64,7 +64,7 @@ def test_a_remembered_port_that_is_taken_is_said_with_what_depends_on_it(tmp_pat
     listen(Engine(7946), None, WISH, Flood(), tmp_path)
     found = listen(Engine(40_001), None, WISH, Flood(), tmp_path)
     assert found.endpoints == ("127.0.0.1:7946",)
-    assert "nodes know port 40001, which is taken" in str(found.start_notes[0])
+    assert "nodes expect the cluster on port 40001, which is in use" in str(found.start_notes[0])
 
 
 def test_a_port_that_was_asked_for_is_an_error_that_names_its_key(tmp_path) -> None:
@@ -96,7 +96,7 @@ def test_any_port_will_do_and_stays_the_same(tmp_path) -> None:
     options = WISH._replace(port=0)
     first = listen(Engine(), None, options, Flood(), tmp_path)
     assert first.bound == ("127.0.0.1:40001",)
-    assert not any("taken" in str(note) for note in first.start_notes)
+    assert not any("in use" in str(note) for note in first.start_notes)
     engine = Engine()
     engine.count = 5
     assert listen(engine, None, options, Flood(), tmp_path).bound == first.bound

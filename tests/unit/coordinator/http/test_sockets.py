@@ -16,7 +16,7 @@ def test_a_directory_that_others_may_enter_is_closed_and_that_is_said(tmp_path: 
     _, notes = sockets.prepare(tmp_path)
     assert stat.S_IMODE(tmp_path.stat().st_mode) == 0o700
     assert [*map(str, notes)] == [
-        f"other users could enter {tmp_path} (mode {mode:04o}); now only its owner can"
+        f"other users could access {tmp_path} (mode {mode:04o}); now only its owner can"
     ]
 
 

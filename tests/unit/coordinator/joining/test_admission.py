@@ -110,7 +110,7 @@ def test_a_device_that_fits_gets_in() -> None:
     verdict = admit(name="My Pi.local", capabilities=("docker", "gpu", "flying"), allow=("docker", "exec"))
     assert verdict.name == verdict.profile.node_id == "my-pi-local"
     assert verdict.capabilities == ("docker",)
-    assert verdict.clamped == ("its token does not allow gpu",)
+    assert verdict.clamped == ("the join token does not allow gpu",)
     assert verdict.replaces is None
 
 
@@ -242,7 +242,7 @@ def test_t8_a_machine_of_the_cloud_may_be_an_edge_node_whatever_its_size() -> No
     cloud = Hardware(cpu_cores=64, memory_gb=256.0, device_type="virtual_machine")
     verdict = admit(profile=profile(cloud, gpu=8), node_classes=("edge",))
     assert verdict.profile.classification.node_class == "Edge"
-    assert "by itself it is DataCenter" in verdict.profile.classification.reason
+    assert "by its hardware the node is DataCenter" in verdict.profile.classification.reason
     assert verdict.profile.capabilities.gpu_count == 0
     assert "gpu_compute" not in verdict.profile.classification.suitability
     assert verdict.clamped == ("gpu_count 8 to 0", "class DataCenter to Edge")
@@ -325,7 +325,7 @@ def test_a_member_keeps_the_fingerprint_it_was_admitted_with() -> None:
         member, hello(profile(fingerprint="a victim's")), Ceiling((), ())
     )
     assert made.fingerprint == "mine"
-    assert cut == ("another hardware fingerprint was not taken",)
+    assert cut == ("the changed hardware fingerprint was ignored",)
     assert admission_rules.judge_update(member, hello(profile(fingerprint="mine")), Ceiling((), ()))[1] == ()
 
 

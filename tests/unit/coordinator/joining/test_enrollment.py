@@ -321,7 +321,7 @@ async def test_t8_what_was_cut_at_the_join_is_in_the_audit(tmp_path: Path) -> No
         assert admitted.clamped == (
             "gpu_count 8 to 0",
             "class DataCenter to Edge",
-            "its token does not allow gpu",
+            "the join token does not allow gpu",
         )
 
 

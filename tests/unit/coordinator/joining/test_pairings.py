@@ -220,7 +220,7 @@ def test_an_approval_is_said_to_be_over_only_when_it_would_be_another() -> None:
     assert devices.table.over(one, frozenset({"exec"})) is None
     other = devices.table.over(one, frozenset())
     assert code_of(other) == "SWL-608"
-    assert "approved already, with --allow exec" in other.fields["detail"]
+    assert "already approved, with --allow exec" in other.fields["detail"]
     assert "token revoke aa" in other.fields["hint"]
     shut = devices.ask()
     devices.table.turn(on=False)

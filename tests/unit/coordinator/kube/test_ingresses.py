@@ -143,8 +143,8 @@ async def test_a_domain_of_another_application_is_refused(tmp_path) -> None:
     ("changes", "words"),
     [
         ({"apiVersion": "extensions/v1beta1"}, "write networking.k8s.io/v1"),
-        ({"spec": {"rules": {"host": HOST}}}, "spec.rules: it has to be a list"),
-        ({"spec": {"defaultBackend": {"service": {"name": "a", "port": 80}}}}, "has to be a mapping"),
+        ({"spec": {"rules": {"host": HOST}}}, "spec.rules: must be a list"),
+        ({"spec": {"defaultBackend": {"service": {"name": "a", "port": 80}}}}, "must be a mapping"),
         ({"spec": {"defaultBackend": {"service": {"port": {"number": "80"}}}}}, "without quotes"),
     ],
 )

@@ -53,7 +53,10 @@ async def test_a_second_load_balancer_for_a_port_is_pending_and_its_pods_run(tmp
         assert "is pending, since Service web has" in second.warnings
         await kube.create(workload("api"))
         assert [len(kube.spec(name).ports) for name in ("web", "api")] == [1, 0]
-        assert "leads to Deployment web" in (await kube.ok("GET", "Service/api")).body["status"]["message"]
+        assert (
+            "is already used by Deployment web"
+            in (await kube.ok("GET", "Service/api")).body["status"]["message"]
+        )
         await kube.ok("DELETE", "Service/web")
         await kube.ok("DELETE", "Service/api")
         assert "message" not in (await kube.create(service("api", "LoadBalancer", port))).body["status"]
@@ -66,7 +69,7 @@ async def test_an_immutable_object_takes_labels_and_no_other_values(tmp_path, ki
         fixed = thing(kind, "fixed", immutable=True, data={"a": "b25l"})
         await kube.create(fixed)
         for patch in ({"data": {"a": "dHdv"}}, {"data": {"a": None}}, {"immutable": False}):
-            assert "never changes" in (await kube.send("PATCH", f"{kind}/fixed", patch)).body["message"]
+            assert "is immutable" in (await kube.send("PATCH", f"{kind}/fixed", patch)).body["message"]
         await kube.ok("PUT", f"{kind}/fixed", fixed)
         labelled = await kube.ok("PATCH", f"{kind}/fixed", {"metadata": {"labels": {"a": "b"}}})
         assert labelled.body["data"] == fixed["data"]

@@ -271,7 +271,10 @@ async def test_a_value_that_is_never_shown_is_never_empty_and_never_lost(tmp_pat
         assert "never shown" in (await kube.ok("GET", "Secret")).warnings
         await kube.ok("PUT", "Secret/pw", answer.body)
         await kube.ok("PUT", "Secret/pw", thing("Secret", "pw", data={"key": SEALED}))
-        assert "keeps its value" in (await kube.ok("PATCH", "Secret/pw", {"data": {"key": ""}})).warnings
+        assert (
+            "its previous value is kept"
+            in (await kube.ok("PATCH", "Secret/pw", {"data": {"key": ""}})).warnings
+        )
         assert (await kube.ok("GET", "Secret/pw")).body["data"] == {"key": SEALED}
         async with kube.far.request(
             "PUT", "/v1/secrets/shop.pw.key", kube.token, value | {"dry_run": True}

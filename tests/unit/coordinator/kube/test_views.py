@@ -223,7 +223,7 @@ async def test_data_on_two_nodes_keeps_a_statefulset_alone_spread_and_all_say_so
         warned = (await kube.create(db_name)).warnings
         why = (await kube.ok("GET", "StatefulSet/db")).body["status"]["message"]
         for said in (warned, why):
-            assert "db cannot run together: that needs one node, and the data is on a" in said
+            assert "db cannot run together on one node, because their data is on a" in said
             assert "stratoswarm migrate shop/db --replica" in said
         assert "cannot run together" not in (await kube.create(workload(pod=in_container), web_name)).warnings
         await kube.send("GET", "Pod")

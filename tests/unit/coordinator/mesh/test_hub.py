@@ -131,7 +131,7 @@ async def test_the_event_of_a_removal_has_its_reason(tmp_path):
 async def test_a_damaged_root_key_costs_the_mesh_and_is_said(tmp_path):
     (tmp_path / "mesh.key").write_bytes(b"junk")
     async for hub in lead(tmp_path):
-        assert "members do not gossip" in str(hub.notes()[0])
+        assert "between nodes) is not running" in str(hub.notes()[0])
         with pytest.raises(SwarmletError, match="SWL-617"):
             hub.broadcast("hello", "k")
 

@@ -26,12 +26,12 @@ def test_a_device_that_comes_back_or_reboots_is_one_device(boots: str) -> None:
 def test_a_boot_that_returns_is_of_a_second_device_and_is_recorded_once_an_hour() -> None:
     clones = Clones()
     assert len(greet(clones, "abababab")) == 1
-    assert "boot a connected again after boot b" in greet(Clones(), "aba")[0]
+    assert "the node connected with boot id a again after boot id b" in greet(Clones(), "aba")[0]
     assert clones.greeted("n", "a", replaced=False, now=LASTS_S * 2) is not None
 
 
 def test_agents_of_one_boot_that_take_turns_are_seen_and_a_poor_network_is_not() -> None:
-    assert "replaced by another 3 times" in greet(Clones(), "aaaa", replaced=True)[0]
+    assert "replaced by a new one 3 times" in greet(Clones(), "aaaa", replaced=True)[0]
     assert greet(Clones(), "aaaaaaaa", replaced=True, every_s=400) == []
 
 

@@ -36,5 +36,5 @@ def test_n6_an_outage_of_the_carrier_moves_no_work() -> None:
         states.lease(record, "joined", 0, 0, 0)
         states.lease(record, "suspect", 150_000, 150 + 15 * number, 0)
     lapse = states.lease(nodes[0], "lost", 300_000, 300, 0)
-    assert "after 300 s a node counts as down" in lapse.reason
-    assert "4 of 4 nodes went away" in states.suspended(300).reason
+    assert "a node counts as down after 300 s" in lapse.reason
+    assert "4 of 4 nodes went offline" in states.suspended(300).reason

@@ -594,7 +594,7 @@ async def test_output_of_a_node_that_is_not_connected_is_refused(tmp_path) -> No
         conn = await one.connect(uid)
         with one.members.output(uid, "w", Range(follow=True), lines=False) as stream:
             one.close(conn)
-            with pytest.raises(BrokenStreamError, match="ended"):
+            with pytest.raises(BrokenStreamError, match="was closed"):
                 await anext(stream.read())
 
 
@@ -631,7 +631,7 @@ async def test_a_member_of_another_protocol_version_is_told_and_the_admin_sees_w
         one.close(conn, "protocol-version")
         one.leases.changed(uid, "lost", 15_000)
         await one.parts.until(lambda: one.parts.cluster.nodes[uid].state is NodeState.DOWN)
-        assert "protocol version 2, the coordinator 1" in one.parts.cluster.nodes[uid].state_reason
+        assert "protocol version 2, and the coordinator uses 1" in one.parts.cluster.nodes[uid].state_reason
 
 
 async def test_two_devices_with_one_identity_are_seen_and_recorded_once(tmp_path) -> None:
@@ -640,7 +640,7 @@ async def test_two_devices_with_one_identity_are_seen_and_recorded_once(tmp_path
         for boot in ("card", "copy", "card", "copy", "card"):
             await one.connect(uid, boot_id=boot)
         why = one.members.suspicions()[uid]
-        assert "connected again after boot" in why
+        assert "connected with boot id" in why
         records = [
             record for record in await one.parts.store.read(queries.audit) if record.kind == "suspect-clone"
         ]

@@ -103,11 +103,14 @@ async def test_it_gets_no_new_work_until_it_has_another_certificate_and_keeps_wh
         one.clock.ahead_ms = DAY_MS + 60_000
         one.overdue.check()
         (refused,) = one.said(one.conn, m.Refused)
-        assert (refused.code, refused.detail) == ("SWL-203", {"detail": "it has expired: renew it"})
+        assert (refused.code, refused.detail) == (
+            "SWL-203",
+            {"detail": "the certificate has expired and must be renewed"},
+        )
         assert abs(refused.time_ms - one.clock.wall_ms()) < 5000
         await one.submit("second")
         await one.parts.until(lambda: cluster.workloads["second"].pending_reason != "")
-        assert "its certificate has expired" in cluster.workloads["second"].pending_reason
+        assert "the node's certificate has expired" in cluster.workloads["second"].pending_reason
         assert one.conn not in one.wire.closed
         assert cluster.nodes[one.uid].state is NodeState.READY
         assert cluster.assignments["first.0.1"].state is not AssignmentState.LOST

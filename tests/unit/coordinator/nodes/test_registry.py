@@ -43,13 +43,14 @@ def test_reasons_say_what_happened() -> None:
     registry = NodeStates(Terms())
     assert lease(registry, node(), "suspect", age_ms=7400).reason == "no heartbeat for 7 s"
     registry.closed("uid-n", "timed-out")
-    assert lease(registry, node(), "suspect").reason == "its connection ended (timed-out)"
+    assert lease(registry, node(), "suspect").reason == "the connection was closed (timed-out)"
     lost = lease(registry, node(state=NodeState.SUSPECT), "lost", age_ms=15_000)
     assert lost.reason == (
-        "its connection ended (timed-out) and no heartbeat came for 15 s: after 15 s a node counts as down"
+        "the connection was closed (timed-out) and no heartbeat arrived for 15 s (a node counts as down"
+        " after 15 s)"
     )
     back = lease(registry, node(state=NodeState.DOWN), "back")
-    assert back.reason == "it is back after being down"
+    assert back.reason == "the node is back after being down"
     assert lease(registry, node(), "suspect").reason == "no heartbeat for 0 s"
 
 
@@ -111,7 +112,7 @@ def test_more_than_half_gone_at_once_suspends_reassignment() -> None:
     assert registry.suspended(100) is None
     lose(registry, rows[2:3], now=110)
     reason = registry.suspended(110).reason
-    assert reason.startswith("reassignment is suspended: 3 of 5 nodes went away within 60 s")
+    assert reason.startswith("reassignment is suspended: 3 of 5 nodes went offline within 60 s")
 
 
 def test_late_heartbeats_count_once_a_lease_has_lapsed() -> None:

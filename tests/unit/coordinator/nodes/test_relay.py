@@ -102,7 +102,7 @@ async def test_a_node_that_ignores_its_credit_loses_the_stream() -> None:
     with relay.output(LogsOpen(0, "a", follow=True)) as stream:
         for _ in range(3 * WINDOW // 65_536):
             relay.data(1, bytes(65_536))
-        with pytest.raises(BrokenStreamError, match="more than the coordinator asked for"):
+        with pytest.raises(BrokenStreamError, match="more data than the coordinator requested"):
             await everything(stream)
 
 
@@ -129,7 +129,7 @@ async def test_streams_end_with_their_connection() -> None:
         relay.close()
         chunks = stream.read()
         assert await anext(chunks) == b"last words"
-        with pytest.raises(BrokenStreamError, match="connection to it ended"):
+        with pytest.raises(BrokenStreamError, match="connection to the node was closed"):
             await anext(chunks)
 
 
@@ -167,7 +167,7 @@ async def test_streams_of_one_connection_are_bounded() -> None:
     with contextlib.ExitStack() as stack:
         for _ in range(MOST_STREAMS):
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
-        with pytest.raises(BrokenStreamError, match="readers already"):
+        with pytest.raises(BrokenStreamError, match="streams from the node are already open"):
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
 
 
@@ -203,7 +203,7 @@ async def test_connections_to_ports_leave_room_for_output() -> None:
     with contextlib.ExitStack() as stack:
         for _ in range(MOST_TO_PORTS):
             stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
-        with pytest.raises(SwarmletError, match="readers already"):
+        with pytest.raises(SwarmletError, match="streams from the node are already open"):
             async with relay.open_stream(
                 PortTarget("a", 80), lambda why: error("SWL-518", node="n", detail=why)
             ):

@@ -101,7 +101,7 @@ def test_singletons_wait_after_an_absence_until_most_nodes_are_back_or_could_hav
     nodes = [*map(node, "abcd"), node("gone", state=NodeState.DOWN)]
     uids = [record.node_uid for record in nodes]
     hold = hold_after(HOUR, nodes, None, LEASE_MS)
-    assert "most nodes are not back" in hold.reason(CALL_S - 1, uids[2:])
+    assert "most nodes have not reconnected" in hold.reason(CALL_S - 1, uids[2:])
     assert not hold.reason(0, uids[:3])
     assert not hold.reason(CALL_S, ())
     assert not hold_after(HOUR[-LEASE_MS:], nodes, None, LEASE_MS).reason(0, ())

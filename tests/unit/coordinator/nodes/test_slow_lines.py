@@ -231,4 +231,4 @@ def test_a_node_gets_no_more_replicas_than_one_snapshot_holds() -> None:
     asked, facts = demand_of(spec()), facts_of(row)
     assert refuse(asked, row, facts, Usage(replicas=MOST_REPLICAS - 1)) is None
     refused = refuse(asked, row, facts, Usage(replicas=MOST_REPLICAS))
-    assert refused == ("replicas", "it has 4064 replicas, and a node may have 4064")
+    assert refused == ("replicas", "the node already has 4064 replicas, and the limit is 4064")

@@ -40,6 +40,6 @@ async def test_an_agent_is_not_asked_for_what_is_newer_than_it(end: Any) -> None
     cluster.put_features("uid-pi-1", (features.STREAMS,))
     voices = {"uid-pi-1": cast("Peer", Connected())}
     streams = Streams(voices, cluster, SystemClock(), cast("Any", None), cast("Any", None))
-    with pytest.raises(SwarmletError, match="too old for it: update swarmlet on pi-1"):
+    with pytest.raises(SwarmletError, match="too old for this command: update swarmlet on pi-1"):
         async with streams.open_stream("uid-pi-1", end):
             pass

@@ -96,14 +96,14 @@ async def test_a_receiver_that_never_answers_is_given_up(monkeypatch) -> None:
     monkeypatch.setattr(delivery, "TIMEOUT_S", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as mute:
         outcome = await deliver(f"json://127.0.0.1:{mute.getsockname()[1]}", [MESSAGE])
-    assert (outcome.sent, outcome.failure) == (0, "no answer came within 0 s")
+    assert (outcome.sent, outcome.failure) == (0, "no response within 0 s")
 
 
 @pytest.mark.parametrize(
     ("url", "why"),
     [
-        ("tgram//1:hunter22/2", "cannot read the URL"),
-        ("json://me:hunter22@127.0.0.1:99999", "its port is no number"),
+        ("tgram//1:hunter22/2", "cannot parse the URL"),
+        ("json://me:hunter22@127.0.0.1:99999", "port must be a number"),
         ("discord://1/2?%74emplate=/etc/passwd", "template would read a file"),
     ],
 )

@@ -84,7 +84,7 @@ async def test_97_devices_that_go_down_one_by_one_are_one_message_and_one_when_t
             assert await home.titles(15) == []
         await turn(client, uids[90:97], NodeState.DOWN)
         assert await home.titles(20) == ["97 nodes are down"]
-        assert "Devices: till-0, till-1" in home.sent[0].body
+        assert "Nodes: till-0, till-1" in home.sent[0].body
         await turn(client, uids[97:98], NodeState.DOWN)
         await turn(client, uids[:50], NodeState.READY)
         assert await home.titles(90) == []
@@ -147,7 +147,9 @@ async def test_a_receiver_that_is_away_is_a_problem_and_gets_its_messages_later(
         home.failure = "Connection refused"
         await turn(client, [await client.parts.join("pi")], NodeState.DOWN)
         assert await home.titles(60) == []
-        assert [note.summary for note in home.services.outbox.notes()] == ["notifications do not reach phone"]
+        assert [note.summary for note in home.services.outbox.notes()] == [
+            "notifications cannot be delivered to phone"
+        ]
         home.restart()
         home.failure = ""
         assert await home.titles(60) == ["pi is down"]
@@ -264,7 +266,9 @@ async def test_a_message_that_is_refused_does_not_block_later_ones(opened) -> No
     async with opened() as (home, _):
         home.failure, home.notes = "error=400", [Note("a", "first", kind=ProblemKind.BACKUP_MISSED)]
         assert await home.titles(10) == []
-        assert [note.summary for note in home.services.outbox.notes()] == ["notifications do not reach phone"]
+        assert [note.summary for note in home.services.outbox.notes()] == [
+            "notifications cannot be delivered to phone"
+        ]
         home.failure, home.notes = "", [*home.notes, Note("b", "second", kind=ProblemKind.BACKUP_MISSED)]
         assert await home.titles(10) == ["second"]
         assert home.services.outbox.notes() == []

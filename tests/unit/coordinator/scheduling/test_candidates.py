@@ -123,20 +123,22 @@ def test_the_choice_its_scores_and_the_refusals_are_those_of_judging_every_node(
 
 def test_like_refusals_are_told_together() -> None:
     told = Refusals()
-    assert told.summary() == "the cluster has no node"
+    assert told.summary() == "the cluster has no nodes"
     told.add(
-        NodeRefusal("cpu", "2 cores asked, 1 of 1 free"), [NodeRef(f"n{number}", "") for number in range(5)]
+        NodeRefusal("cpu", "2 cores requested, 1 of 1 free"),
+        [NodeRef(f"n{number}", "") for number in range(5)],
     )
     told.add(
-        NodeRefusal("state", "it is down: no heartbeat"), [NodeRef(name, "") for name in ("w", "x", "z")]
+        NodeRefusal("state", "the node is down: no heartbeat"),
+        [NodeRef(name, "") for name in ("w", "x", "z")],
     )
     told.add(
-        NodeRefusal("constraints", "the constraint zone==a is not met (the node has no zone)"),
+        NodeRefusal("constraints", "the constraint zone==a is not met (the node has no value for zone)"),
         [NodeRef("a", ""), NodeRef("y", "")],
     )
     assert told.summary() == (
-        "n0, n1 and 3 others: 2 cores asked, 1 of 1 free; w, x, z: it is down: no heartbeat; "
-        "a, y: the constraint zone==a is not met (the node has no zone)"
+        "n0, n1 and 3 others: 2 cores requested, 1 of 1 free; w, x, z: the node is down: no heartbeat; a, y: the"
+        " constraint zone==a is not met (the node has no value for zone)"
     )
     assert [name for name, _ in told.first(3)] == ["a", "n0", "n1"]
 

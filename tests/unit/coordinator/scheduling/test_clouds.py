@@ -99,7 +99,7 @@ def test_volumes_stay_off_a_machine_that_may_be_taken_away() -> None:
     row = workload(volumes=DATA)
     assert placed(cluster([machine("a", spot=True), machine("b")], [row])) == ["b"]
     made = cluster([machine("a", spot=True)], [row])
-    assert "may reclaim it" in decide(made).pending["w"]
+    assert "may reclaim the node" in decide(made).pending["w"]
     prospect = prospect_of(made, row)
     assert prospect.waits_for is WaitsFor.CHANGE
     assert "nodes label a cloud.interruptible=false" in prospect.remedy
@@ -129,7 +129,7 @@ def test_a_replica_returns_to_its_volumes_on_such_a_machine_but_never_leaves_the
     assert placed(cluster([machine("a", spot=True), machine("b")], [row], [stopped])) == ["a"]
     made = cluster([machine("a", spot=True, notice="it goes"), machine("b")], [row], [stopped])
     assert placed(made) == []
-    assert "its cloud provider is reclaiming it" in decide(made).pending["w"]
+    assert "the cloud provider is reclaiming the node" in decide(made).pending["w"]
 
 
 def test_a_notice_stops_a_task_that_a_drain_would_let_finish() -> None:
@@ -199,7 +199,7 @@ def test_a_service_outlasts_a_notice_until_another_node_fits(given) -> None:
     count = made.workloads["w"].wanted
     assert (settle(made), len(made.assignments)) == (["a"] * count, count)
     assert (
-        "it runs on a until another node fits: a: its cloud provider is reclaiming"
+        "the replica stays on a until another node can run it: a: the cloud provider is reclaiming"
         in made.workloads["w"].pending_reason
     )
     made.put_features("uid-c", made.features["uid-a"])
@@ -254,12 +254,12 @@ def test_the_advice_for_a_fact_of_a_cloud_is_never_a_label(constraint: str) -> N
     row, advice = workload(constraints=(constraint,)), f"add a machine with {constraint}"
     assert prospect_of(cluster([machine("a"), node("b")], [row]), row).remedy == advice
     remedy = prospect_of(cluster([machine("a"), unanswered("b")], [row]), row).remedy
-    assert remedy == f"{advice}, or wait until the metadata service of b answers"
+    assert remedy == f"{advice}, or wait until the cloud metadata service of b responds"
 
 
 @pytest.mark.parametrize(
     ("name", "reason"),
-    [("gone", "no node has the name gone; "), ("z", "z: an administrator has cordoned it; ")],
+    [("gone", "no node has the name gone; "), ("z", "z: an administrator has cordoned the node; ")],
 )
 def test_the_reason_begins_with_the_node_that_a_workload_names(name: str, reason: str) -> None:
     nodes = [machine(f"a{number}", notice="it goes") for number in range(6)]
@@ -267,12 +267,16 @@ def test_the_reason_begins_with_the_node_that_a_workload_names(name: str, reason
     rows = [workload(f"w{number}", constraints=(f"name=={name}",)) for number in range(6)]
     (only,) = set(decide(cluster(nodes, rows)).pending.values())
     assert only.startswith(reason)
-    assert "is reclaiming it" not in only
+    assert "is reclaiming the node" not in only
 
 
 @pytest.mark.parametrize(
     ("given", "step"),
-    [({}, "check its power"), ({"notice": "taken"}, "its provider"), ({"remove_after_s": 60}, "none: it is")],
+    [
+        ({}, "check the node's power"),
+        ({"notice": "taken"}, "the cloud provider"),
+        ({"remove_after_s": 60}, "none: the node is"),
+    ],
 )
 def test_nobody_is_sent_to_a_machine_that_was_to_go(given, step) -> None:
     assert node_view(machine("a", state=NodeState.DOWN, **given), (), None).next_step.startswith(step)

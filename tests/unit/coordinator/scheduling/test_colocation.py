@@ -85,7 +85,7 @@ def test_nothing_is_placed_while_no_node_has_room_for_all() -> None:
     made = cluster([host("a", 4), host("b", 4)], rows)
     decided = decide(made)
     assert not decided.place
-    assert decided.pending["web"].startswith("no node can run all of shop: a, b: 6000 MB asked")
+    assert decided.pending["web"].startswith("no node can run all of shop: a, b: 6000 MB requested")
     pool = NodePool(made.groups, made.nodes, made.loads)
     with pytest.raises(SwarmletError, match="no node can run all of blog"):
         seat_for(made, pool, "blog", [row.spec for row in rows])
@@ -114,7 +114,11 @@ def test_a_new_service_joins_the_others_or_says_why_not() -> None:
     decide(made)
     assert places(made) == {"web": "uid-b", "db": "uid-b"}
     made.put_workload(service("more", **asking(7500)))
-    assert decide(made).pending["more"].startswith("its app shop runs together, on b: 7500 MB asked")
+    assert (
+        decide(made)
+        .pending["more"]
+        .startswith("all of the app shop must run together on b: 7500 MB requested")
+    )
 
 
 def test_an_application_that_grows_beyond_its_node_is_refused() -> None:
@@ -125,7 +129,7 @@ def test_an_application_that_grows_beyond_its_node_is_refused() -> None:
         if room:
             assert seat_for(made, pool, "shop", specs).node == made.nodes["uid-a"]
         else:
-            with pytest.raises(SwarmletError, match="runs together, on a: 8000 MB asked, 7600"):
+            with pytest.raises(SwarmletError, match="must run together on a: 8000 MB requested, 7600"):
                 seat_for(made, pool, "shop", specs)
 
 
@@ -135,7 +139,7 @@ def test_an_application_waits_for_the_node_with_its_data() -> None:
     made = cluster([away, host("b")], [service("web"), service("db", volumes=DATA)])
     decided = decide(made)
     assert not decided.place
-    assert "the data of its app shop is on a: it is down" in decided.pending["web"]
+    assert "the data of the app shop is on a: the node is down" in decided.pending["web"]
 
 
 @pytest.mark.parametrize(

@@ -20,8 +20,8 @@ from tests.fakes.records import CLUSTER, assignment, node, profile, workload
 LENT = {"cpu_cores": 2.0}
 T4S = profile(gpus=(Gpu("T4"),) * 2)
 START_ENGINE = (
-    "start Docker or Podman on n (Podman: systemctl enable --now podman.socket); if one runs,  swarmlet"
-    " status  there shows why the agent cannot use it"
+    "start Docker or Podman on n (Podman: systemctl enable --now podman.socket); if one is already running,"
+    " run  swarmlet status  on that node to see why the agent cannot use it"
 )
 IMAGE = {"kind": Kind.CONTAINER, "image": "web", "command": ()}
 
@@ -111,15 +111,15 @@ def test_what_waits_is_told_from_what_never_fits(nodes, asked, waits_for) -> Non
         (
             [node()],
             {"resources": Resources(memory_mb=9000)},
-            "ask for at most --memory 7600m (in a file  memory: 7600m)",
+            "request at most --memory 7600m (in a file:  memory: 7600m)",
         ),
-        ([node()], {"resources": Resources(cpu=9)}, "ask for at most --cpu 4 (in a file  cpu: 4)"),
+        ([node()], {"resources": Resources(cpu=9)}, "request at most --cpu 4 (in a file:  cpu: 4)"),
         ([node()], {"node_type": "DataCenter"}, "--node-type edge"),
         ([node(profile=T4S)], {"resources": Resources(gpus=1)}, "stratoswarm nodes grant n --allow gpu"),
         (
             [node("a"), node(profile=T4S, capabilities=("gpu",))],
             {"resources": Resources(gpus=4)},
-            "ask for at most --gpus 2 (in a file  gpus: 2)",
+            "request at most --gpus 2 (in a file:  gpus: 2)",
         ),
         ([node()], {"resources": Resources(gpus=1)}, ""),
         ([node()], {"constraints": ("name==other",)}, ""),
@@ -136,13 +136,13 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
         (
             ("docker",),
             (),
-            "n: containers may not start as root there: stratoswarm nodes grant n --allow root",
+            "n: containers may not start as root on the node; to allow that, run: stratoswarm nodes grant n --allow root",
             "stratoswarm nodes grant n --allow root",
         ),
         (
             (),
             (),
-            "n: its token did not allow docker: stratoswarm nodes grant n --allow docker,root",
+            "n: the node's join token did not allow docker: stratoswarm nodes grant n --allow docker,root",
             "stratoswarm nodes grant n --allow docker,root",
         ),
         (("docker", "root"), (), "", ""),
@@ -173,8 +173,8 @@ def test_replicas_that_keep_their_own_port_from_each_other_are_told_how_each_has
         cluster.put_features(uid, names())
     found = prospect_of(cluster, web)
     assert found.waits_for is WaitsFor.ROOM
-    assert found.remedy.startswith("-p 18080:  ")
-    assert "replica 0 of w itself has port 8000" in found.remedy
+    assert found.remedy.startswith("use  -p 18080:  ")
+    assert "replica 0 of w already uses port 8000" in found.remedy
     cluster.put_node(node("m"))
     assert prospect_of(cluster, web).remedy == "", "another node has room for it"
 

@@ -222,11 +222,11 @@ async def test_why_something_waits_is_told_as_it_is_now_though_nothing_was_decid
         uid = await parts.join("pi")
         asked = spec(resources=Resources(memory_mb=9000))
         await parts.apply(SubmitWorkload, workload_id="w", spec=asked)
-        await parts.until(lambda: "9000 MB asked" in parts.cluster.workloads["w"].pending_reason)
+        await parts.until(lambda: "9000 MB requested" in parts.cluster.workloads["w"].pending_reason)
         recorded = parts.cluster.workloads["w"]
         await parts.apply(SetAvailability, node_uid=uid, availability=Availability.CORDONED)
         told = parts.planning.explained(parts.cluster.workloads["w"])
-        assert told.pending_reason == "pi: an administrator has cordoned it"
+        assert told.pending_reason == "pi: an administrator has cordoned the node"
         (view,) = parts.planning.placement("w")
         assert [(row.node, row.filter) for row in view.refused] == [("pi", "availability")]
         assert parts.cluster.workloads["w"] == recorded

@@ -134,7 +134,7 @@ def test_a_move_whose_new_copy_never_gets_well_ends_and_the_old_copy_stays() -> 
     assert (row.numbers, row.changing, made.latest("w")[2].stop) == ((0, 1), False, True)
     assert not made.latest("w")[moved.record.replica].stop
     assert row.rollout.stuck == (
-        "its new replica did not become healthy in 60 s; replica 2 on a: its image is being pulled"
+        "the new replica did not become healthy in 60 s; replica 2 on a: its image is being pulled"
     )
     assert list(going_back(made, 3 * LATER)) == []
 

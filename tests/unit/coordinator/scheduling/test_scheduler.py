@@ -150,16 +150,16 @@ def test_what_no_node_can_take_waits_and_says_which_filter_refused_which_node() 
         "small": "memory",
         "wrong": "class",
     }
-    assert "small: 4000 MB asked, 850 of 850 MB free" in decided.pending["w"]
-    assert "down: it is down: no heartbeat for 15 s" in decided.pending["w"]
+    assert "small: 4000 MB requested, 850 of 850 MB free" in decided.pending["w"]
+    assert "down: the node is down: no heartbeat for 15 s" in decided.pending["w"]
 
 
 def test_a_cluster_without_nodes_says_so() -> None:
-    assert decide([], [workload()]).pending == {"w": "the cluster has no node"}
+    assert decide([], [workload()]).pending == {"w": "the cluster has no nodes"}
 
 
 def test_the_reason_for_waiting_is_cleared_once_it_is_placed_and_not_repeated() -> None:
-    waiting = workload(pending="the cluster has no node")
+    waiting = workload(pending="the cluster has no nodes")
     assert decide([node()], [waiting]).pending == {"w": ""}
     assert decide([], [waiting]).pending == {}
 
@@ -168,7 +168,7 @@ def test_room_counts_what_is_assigned_in_the_same_plan() -> None:
     lent = node("a", limits={"cpu_cores": 2.0})
     decided = decide([lent], [workload(replicas=3, resources=Resources(cpu=1.0))])
     assert len(decided.place) == 2
-    assert decided.pending["w"].startswith("1 of 3 replicas wait: a: 1 core asked, 0 of 2")
+    assert decided.pending["w"].startswith("1 of 3 replicas are waiting: a: 1 core requested, 0 of 2")
 
 
 def test_a_node_that_a_replica_fills_is_told_as_taken_and_not_as_refusing_it() -> None:
@@ -236,7 +236,7 @@ def test_a_replica_that_fits_nowhere_else_is_not_given_up() -> None:
         [DOWN, node("b", limits={"cpu_cores": 0.1})], [workload(resources=Resources(cpu=1))], [ON_A]
     )
     assert decided.lose == ()
-    assert decided.pending["w"].startswith("it waits until a comes back, which is down")
+    assert decided.pending["w"].startswith("waiting for a, which is down")
 
 
 def test_a_suspended_reassignment_touches_nothing_and_says_why() -> None:

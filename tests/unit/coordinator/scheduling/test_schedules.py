@@ -151,7 +151,7 @@ def test_between_its_runs_it_is_scheduled(state: State, shown: WorkloadState) ->
 @pytest.mark.parametrize(
     ("given", "said"),
     [
-        ({"schedule": "75 * * * *"}, "has the minute '75': it may be 0 to 59"),
+        ({"schedule": "75 * * * *"}, "has the minute '75': it must be 0 to 59"),
         ({"schedule": None}, "no schedule says when to run"),
         ({"mode": Mode.BATCH}, "is for mode: cron, and this is a batch"),
         ({"mode": None, "schedule": None, "overlap": Overlap.WAIT}, "overlap (--overlap) is for a schedule"),
@@ -201,4 +201,4 @@ def test_a_machine_without_a_list_of_time_zones_knows_utc_alone(monkeypatch: pyt
     monkeypatch.setattr(time_zones, "_offset", lambda _name, _at: None)
     monkeypatch.setattr(zoneinfo, "available_timezones", set)
     assert time_zones.unknown("UTC") is None
-    assert "no list of time zones" in (time_zones.unknown("Europe/Berlin") or ("",))[0]
+    assert "no time zone database" in (time_zones.unknown("Europe/Berlin") or ("",))[0]

@@ -57,10 +57,10 @@ def test_users_that_an_earlier_release_placed_apart_are_named_and_not_moved() ->
     beside = cluster(nodes, rows, [assignment(name, node_uid="uid-a") for name in ("first", "both")])
     assert why_split(beside, rows) == ""
     made = cluster(nodes, rows, [assignment("first", node_uid="uid-a"), assignment("both", node_uid="uid-b")])
-    assert "first on a and both on b share a volume" in why_split(made, rows)
+    assert "first on a and both on b should share a volume" in why_split(made, rows)
     with pytest.raises(SwarmletError) as refused:
         target_for(made, pool_of(made), unit_of(made, rows[0], 0), nodes[2])
-    assert "each has a copy of its own" in refused.value.next
+    assert "each has a separate copy" in refused.value.next
 
 
 @pytest.mark.parametrize(

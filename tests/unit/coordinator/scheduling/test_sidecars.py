@@ -93,7 +93,7 @@ def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
     made.put_features("uid-n", tuple(name for name in features.names() if name != "sidecars"))
     assert settle(made) == {"web": [], "side": []}
     assert "sidecars" in made.workloads["web"].pending_reason
-    assert "it waits for web" in made.workloads["side"].pending_reason
+    assert "this sidecar is waiting for its main workload web" in made.workloads["side"].pending_reason
 
 
 def test_a_deployed_sidecar_has_as_many_replicas_as_its_main_workload() -> None:

@@ -78,5 +78,5 @@ def test_each_waiting_task_is_explained_though_the_scheduler_looks_at_one() -> N
     first = 3 + placed(made)
     reason, views = explain(made, made.workloads["w"], NOW)
     assert [view.replica for view in views] == list(range(first, 200))
-    assert reason.startswith(f"{200 - first} of 200 replicas wait")
+    assert reason.startswith(f"{200 - first} of 200 replicas are waiting")
     assert len(plan(made, ["w"], NOW, explains=False).placements["w"]) == 1

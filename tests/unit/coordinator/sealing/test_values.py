@@ -45,7 +45,7 @@ def test_after_a_change_of_the_key_the_old_values_open_and_new_ones_need_the_new
     before = DataKeys([old])
     now = DataKeys([new, old])
     assert now.unseal(before.seal(VALUE, "x"), "x") == VALUE
-    with pytest.raises(SealError, match="another key"):
+    with pytest.raises(SealError, match="a different key"):
         before.unseal(now.seal(VALUE, "x"), "x")
 
 
@@ -99,7 +99,7 @@ def test_turning_the_key_keeps_the_earlier_ones_and_changes_nothing_before_the_d
     after = keys.seal(VALUE, "x")
     for holder in (keys, *kept):
         assert [holder.unseal(one, "x") for one in (before, after)] == [VALUE, VALUE]
-    with pytest.raises(SealError, match="another key"):
+    with pytest.raises(SealError, match="a different key"):
         old.unseal(after, "x")
 
 

@@ -48,7 +48,7 @@ def test_a_node_that_claims_the_same_again_is_heard_and_its_claim_is_counted() -
     again = hello("gpu_count 2 to 0", at_ms=T0 + 1)
     assert tries.sift(again) == msgspec.structs.replace(again, clamped=())
     assert (tries.of(3) or c.RepeatCount("", "", 0)).times == 2
-    record(tries, hello("gpu_count 1 to 0", "another hardware fingerprint was not taken"), 4)
+    record(tries, hello("gpu_count 1 to 0", "the changed hardware fingerprint was ignored"), 4)
     record(tries, hello("gpu_count 1 to 0", node=2), 5)
 
 

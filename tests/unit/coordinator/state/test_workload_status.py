@@ -69,7 +69,7 @@ def test_what_waits_for_a_node_that_cannot_write_says_so() -> None:
     rows = {0: assignment(state=S.ASSIGNED)}
     assert workload_status(workload(), rows, NODES).reason == ""
     found = workload_status(workload(), rows, NODES, failing={"uid-n"})
-    assert found.reason == "replica 0 waits until n can write its disk again"
+    assert found.reason == "replica 0 is waiting until n can write to its disk again"
     rows = {0: assignment(state=S.RUNNING)}
     assert workload_status(workload(), rows, NODES, failing={"uid-n"}).reason == ""
 
@@ -83,12 +83,12 @@ def test_what_runs_on_a_lost_node_does_not_count_as_running() -> None:
 
 
 def test_what_runs_on_nodes_that_are_not_heard_of_says_so() -> None:
-    why = "the coordinator restarted and waits for the node to come back"
+    why = "the coordinator restarted and is waiting for the node to reconnect"
     nodes = {f"uid-{name}": node(name, state=NodeState.SUSPECT, state_reason=why) for name in "ab"}
     rows = {at: assignment(replica=at, node_uid=uid) for at, uid in enumerate(nodes)}
     found = workload_status(workload(replicas=2), rows, nodes)
     assert (found.state, found.running) == (WorkloadState.RUNNING, 2)
-    assert found.reason == f"2 replicas are on nodes that are offline: a is not answering, {why}"
+    assert found.reason == f"2 replicas are on nodes that are offline: a is not responding, {why}"
     nodes["uid-b"] = node("b", state=NodeState.DOWN, state_reason="no heartbeat for 15 s")
     assert "b is down, no heartbeat" in workload_status(workload(replicas=2), rows, nodes).reason
 
@@ -169,7 +169,7 @@ def test_a_node_is_shown_with_its_reading_and_without_one() -> None:
     assert (seen.memory_used, seen.memory_total, seen.workloads) == (300, 8000, 1)
     unseen = node_view(node(state=NodeState.DOWN), [], None)
     assert (unseen.health, unseen.cpu_permille, unseen.memory_total) == (None, None, 8_000_000_000)
-    assert unseen.next_step.startswith("check its power")
+    assert unseen.next_step.startswith("check the node's power")
     cold = node_view(node(availability=Availability.CORDONED), [], (1, Reading()))
     assert cold.temperature_c is None
     assert cold.next_step.endswith("uncordon n")

@@ -101,7 +101,7 @@ def test_u1_a_record_written_anew_with_a_fitting_hash_is_named_by_the_one_after_
     records[20] = replace(forged, hash=record_hash(forged))
     verdict = verify(records, head_of(records))
     assert verdict.broken == 21
-    assert "record 21 is not the one that record 22 was written after" in verdict.problem
+    assert "record 21 does not match the hash stored in record 22" in verdict.problem
 
 
 def test_u1_a_chain_written_anew_from_some_place_is_caught_by_a_head_kept_elsewhere() -> None:

@@ -83,7 +83,7 @@ def test_a_replay_of_the_sealed_log_gives_the_same_rows(old: Path, tmp_path: Pat
 
 def test_what_could_not_be_wiped_is_said_and_tried_again(old: Path, caplog: pytest.LogCaptureFixture) -> None:
     open_sealed(old, KEYS, most_bytes=0).close()
-    assert "unused pages" in caplog.text
+    assert "unused database pages" in caplog.text
     db = sqlite3.connect(old)
     assert db.execute("SELECT seq FROM unsealed").fetchall() == [(0,)]
     db.close()

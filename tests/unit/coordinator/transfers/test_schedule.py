@@ -66,11 +66,14 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
         with monkeypatch.context() as patch:
             patch.setattr(schedule, "OVERDUE_S", -1)
             (note,) = transfers.notes()
-        assert (note.kind, note.detail) == ("backup-missed", "it waits for another copy of volumes")
+        assert (note.kind, note.detail) == (
+            "backup-missed",
+            "the backup is waiting for another volume transfer to finish",
+        )
         moved.set()
         (note,) = await until(lambda: transfers.look() or transfers.notes())
-        assert "failed, and is tried again" in note.summary
-        assert "no node shares a folder named shelf" in note.detail
+        assert "failed, and will be retried" in note.summary
+        assert "no node shares a host folder named shelf" in note.detail
         transfers.look()
         assert len(transfers.jobs.views()) == 2
         monkeypatch.setattr(schedule, "_RETRY_S", 0.0)
@@ -98,10 +101,13 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
         monkeypatch.setattr(schedule, "_COMMAND_WAIT_S", -1)
         transfers.look()
         assert [note.detail for note in transfers.notes()] == [
-            "db has to run its backup command, and is not running"
+            "db must be running for its backup command, but is not"
         ]
         assert not transfers.jobs.views()
         await client.ask("POST", "/v1/workloads/db/stop")
         transfers.look()
         assert len(transfers.jobs.views()) == 1
-        assert transfers.notes()[-1].summary == "the scheduled backups of shop leave out db, which is stopped"
+        assert (
+            transfers.notes()[-1].summary
+            == "the scheduled backups of shop do not include db, which is stopped"
+        )

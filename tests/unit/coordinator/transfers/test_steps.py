@@ -17,7 +17,7 @@ async def test_a_hold_ends_only_after_the_scheduler_has_dropped_its_reason() -> 
         asyncio.get_running_loop().call_soon(plan)
 
     steps = Steps(cluster, None, None, None, None, SimpleNamespace(boot=float), wake)
-    async with steps.holding([("db", 0)], "its data is restored"):
+    async with steps.holding([("db", 0)], "its data is being restored"):
         await asyncio.sleep(0)
-        assert row.pending_reason == "its data is restored"
+        assert row.pending_reason == "its data is being restored"
     assert row.pending_reason == ""

@@ -115,7 +115,7 @@ async def test_the_command_updates_who_can_and_says_why_the_others_cannot(tmp_pa
         assert code == 0, said
         assert "good: updated in wave 1" in said
         assert "wary cannot be updated: swarmlet refused version 9.0.0: unknown key; trust it" in said
-        assert "old cannot be updated: its agent is too old" in said
+        assert "old cannot be updated: the node's agent is too old" in said
         assert "pip cannot be updated: pip installed it; use pip" in said
         assert "pi cannot be updated: the cluster has no swarmlet-armv7" in said
         assert (
@@ -164,7 +164,10 @@ async def test_a_canary_that_goes_back_halts_the_update_also_over_a_restart_unti
         attempt = await canary.switch()
         await canary.greet(OLD, UpdateStatus("x86_64", failed=FailedUpdate(NEW, attempt, "it crashed")))
         code, _, said = await following
-        assert (code, "is halted by canary: it rolled back to 0.2.0: it crashed" in said) == (1, True), said
+        assert (code, "is halted by canary: the node rolled back to 0.2.0: it crashed" in said) == (
+            1,
+            True,
+        ), said
         await other.greet()  # its request was left unanswered
 
         assert (await command(running, "nodes", "update", "--retry", "--detach"))[0] == 0
@@ -185,7 +188,7 @@ async def test_outside_the_window_nodes_download_and_a_stop_ends_the_update(tmp_
         assert await reached(running, "none") == {}
 
         code, _, said = await command(running, *words)
-        assert (code, "waits for its window" in said) == (0, True), said
+        assert (code, "waiting for the update window" in said) == (0, True), said
         await shop.answer()
         await running.admin.until(PATH, lambda view: view["counts"]["ready"])
         assert await reached(running, "waiting") == {"shop": ("ready", "")}

@@ -149,7 +149,10 @@ def test_waves_grow_from_a_canary_to_a_quarter_of_the_fleet() -> None:
 
 def test_a_node_that_goes_back_halts_the_update_after_its_wave() -> None:
     view = view_of(carried_out(fleet(40), frozenset({"04"}), downloads=40), lambda uid: f"shop-{int(uid)}")
-    assert (view.state, view.reason) == (UpdateState.HALTED, "shop-4: it rolled back to 0.2.0: it crashed")
+    assert (view.state, view.reason) == (
+        UpdateState.HALTED,
+        "shop-4: the node rolled back to 0.2.0: it crashed",
+    )
     assert (view.counts["updated"], view.counts["failed"], view.counts["ready"]) == (6, 1, 33)
 
 

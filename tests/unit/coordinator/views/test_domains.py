@@ -26,11 +26,23 @@ def seen(named: Named, now_ms: int = 0, **status) -> Domains:
 @pytest.mark.parametrize(
     ("now_ms", "status", "state", "why", "warns"),
     [
-        (0, {}, "waiting", "its certificate is ordered", False),
-        (0, FAILED, "failed", "it has no certificate: the order failed with: too many", False),
+        (0, {}, "waiting", "a certificate has been requested", False),
+        (
+            0,
+            FAILED,
+            "failed",
+            "the domain has no certificate: the certificate request failed: too many",
+            False,
+        ),
         (75, ISSUED, "served", "", False),
-        (76, ISSUED | FAILED, "served", "its certificate runs out: the order failed with: too many", True),
-        (100, ISSUED, "failed", "its certificate has run out", True),
+        (
+            76,
+            ISSUED | FAILED,
+            "served",
+            "the certificate is about to expire: the certificate request failed: too many",
+            True,
+        ),
+        (100, ISSUED, "failed", "the certificate has expired", True),
     ],
 )
 def test_a_domain_has_the_state_of_its_certificate(now_ms, status, state, why, warns) -> None:
@@ -42,7 +54,7 @@ def test_a_domain_has_the_state_of_its_certificate(now_ms, status, state, why, w
 def test_all_paths_of_a_name_have_the_certificate_that_one_of_them_brings() -> None:
     named = with_proxy(Domain(SHOP), Domain(SHOP, "/admin", certificate="tls"))
     reasons = [view.why for view in seen(named, 80, **ISSUED).listing().items]
-    assert reasons == ["its certificate runs out: set the secret tls anew"] * 2
+    assert reasons == ["the certificate is about to expire: set the secret tls to a new certificate"] * 2
 
 
 def test_the_proxy_keeps_its_node_when_that_is_off() -> None:
@@ -50,7 +62,7 @@ def test_the_proxy_keeps_its_node_when_that_is_off() -> None:
     named.node("gate", state=NodeState.DOWN)
     named.change(f"{PROXY}.0.1", state=AssignmentState.LOST)
     proxy = seen(named).listing().proxy
-    assert (proxy.node, proxy.state, proxy.why) == ("gate", "failed", "gate, the node of the proxy, is down")
+    assert (proxy.node, proxy.state, proxy.why) == ("gate", "failed", "gate, which runs the proxy, is down")
 
 
 @pytest.mark.parametrize(

@@ -26,4 +26,4 @@ def test_a_node_that_is_there_and_tells_nothing_is_named_too() -> None:
     made.load(
         [node("here"), node("gone", state=NodeState.DOWN)], [workload()], [assignment(node_uid="uid-here")]
     )
-    assert not_here_yet(made, "w", None, {"uid-here", "uid-gone"}).startswith("here does not answer: ")
+    assert not_here_yet(made, "w", None, {"uid-here", "uid-gone"}).startswith("here does not respond: ")

@@ -36,7 +36,7 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
     assert view(named) == NetworkView(
         (
             ReachView("db", ("db", "sql"), (80, 5432)),
-            ReachView("store", ("db",), why="that name leads to db"),
+            ReachView("store", ("db",), why="that name resolves to db"),
         ),
         {"blog": ("front",), "shop": ("web", "front")},
         {"a": (8080,)},
@@ -55,10 +55,14 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
         (
             {},
             lambda named: named.cluster.put_features("b", ()),
-            "the agents of its nodes are too old for service names",
+            "the agents on that workload's nodes are too old for service names",
         ),
-        ({}, lambda _: None, "it does not listen on $SWARM_PORT"),
-        ({"kind": Kind.CONTAINER}, lambda _: None, "it listens on no TCP port, or on 127.0.0.1 alone"),
+        ({}, lambda _: None, "that workload does not listen on $SWARM_PORT"),
+        (
+            {"kind": Kind.CONTAINER},
+            lambda _: None,
+            "that workload listens on no TCP port, or only on 127.0.0.1",
+        ),
     ],
 )
 def test_a_name_without_a_port_says_why(fields, change, why) -> None:
@@ -75,15 +79,15 @@ def test_a_workload_whose_node_gives_it_no_names_is_not_said_to_reach_others(cau
     named.run(service("shop/web"), "a")
     named.run(service("shop/db"), "b", ports=(5432,))
     named.state.put_report("a", NetworkReport("shop-web", names=cause))
-    assert "it cannot reach db: service names do not work on a" in about_network(view(named))
+    assert "this workload cannot reach db: service names do not work on a" in about_network(view(named))
 
 
 @pytest.mark.parametrize(
     ("target", "ports", "why"),
     [
         (8080, (80,), ""),
-        (81, (), "it listens at port 8080, 9090, not at 81"),
-        (None, (), "it listens at port 8080, 9090, not at its  targetPort"),
+        (81, (), "that workload listens on port 8080, 9090, not on 81"),
+        (None, (), "that workload listens on port 8080, 9090, not on its  targetPort"),
     ],
 )
 def test_a_service_shows_its_own_ports_or_where_its_pods_listen_instead(target, ports, why) -> None:
@@ -100,9 +104,17 @@ def test_a_service_shows_its_own_ports_or_where_its_pods_listen_instead(target, 
 @pytest.mark.parametrize(
     ("listening", "sentence", "is_problem"),
     [
-        ((8080, 8443), "it reaches api at ports 80, 443", False),
-        ((8080,), "it reaches api at port 80 alone: it listens at port 8080, not at 8443", True),
-        ((), "it cannot reach api: it listens on no TCP port, or on 127.0.0.1 alone", False),
+        ((8080, 8443), "this workload reaches api at ports 80, 443", False),
+        (
+            (8080,),
+            "this workload reaches api at port 80 only: that workload listens on port 8080, not on 8443",
+            True,
+        ),
+        (
+            (),
+            "this workload cannot reach api: that workload listens on no TCP port, or only on 127.0.0.1",
+            False,
+        ),
     ],
 )
 def test_the_caller_and_the_pod_hear_of_one_wrong_port_among_several(listening, sentence, is_problem) -> None:
@@ -110,7 +122,7 @@ def test_the_caller_and_the_pod_hear_of_one_wrong_port_among_several(listening, 
     named.run(pod("shop/web"), "a")
     named.run(pod("shop/api", api), "b", ports=listening)
     assert sentence in about_network(view(named))
-    problem = "its Service api refuses connections so far: it listens at port 8080, not at 8443"
+    problem = "the Service api currently refuses connections: that workload listens on port 8080, not on 8443"
     assert view(named, "shop-api").problems == (problem,) * is_problem
 
 
@@ -142,7 +154,7 @@ def test_a_limited_person_reads_of_no_hidden_workload_application_or_node(person
     assert view(lab(person), scope=LAB) == NetworkView(
         (
             ReachView("db", ("db",), (80,)),
-            ReachView("db", ("cache",), why="that name leads to another workload"),
+            ReachView("db", ("cache",), why="that name resolves to another workload"),
         ),
         {"shop": ("web", "front")},
         {"pi": (8080,)},

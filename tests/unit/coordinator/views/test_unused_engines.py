@@ -59,8 +59,8 @@ def test_the_list_the_node_and_a_refusal_name_the_same_fix(engine, capabilities,
 def test_nodes_with_one_cause_share_a_note() -> None:
     (note,) = unused_engine_notes(cluster_of(EngineReport("docker 28"), (), *"nopqrstu"))
     assert note == (
-        "n cannot run containers (nor can o, p, q, r, s and 2 more): its token did not allow docker;"
-        f" next: {GRANT}"
+        "n cannot run containers (nor can o, p, q, r, s and 2 more): the node's join token did not allow"
+        f" docker; next: {GRANT}"
     )
 
 
@@ -87,5 +87,7 @@ def test_constraints_that_contradict_each_other_do_not_hide_the_engine() -> None
     ]
     with pytest.raises(SwarmletError) as refusal:
         seat_for(cluster, pool_of(cluster), "git", specs)
-    assert "db does not fit even alone: n: its agent may not use its container engine" in refusal.value.what
+    assert (
+        "no node can run db even by itself: n: the node's agent has no permission to use the container engine"
+    ) in refusal.value.what
     assert refusal.value.next == ON_NODE

@@ -57,7 +57,7 @@ async def test_a_container_gets_the_folder_that_it_names_and_no_more_rights_than
         (Folder("music", "/m"), "it is not shared"),
         (Folder("papers", "/p"), "it is shared read-only"),
         (Folder("papers", "/p", read_only=True), "there is no folder"),
-        (Folder("agent", "/a"), "which the agent keeps to itself"),
+        (Folder("agent", "/a"), "which is private to the agent"),
     ],
 )
 async def test_a_start_without_its_folder_fails_by_name_and_is_tried_again(
@@ -72,4 +72,4 @@ def test_the_cluster_hears_where_folders_are_and_what_is_wrong_with_them(listed,
     films, papers, agent = lent_folders(listed, str(tmp_path / "agent" / "data"))
     assert films == Lent("films", "", path=str(tmp_path / "films"), read_only=False)
     assert (papers.read_only, papers.trouble) == (True, f"there is no folder {tmp_path / 'papers'}")
-    assert "the agent keeps to itself" in agent.trouble
+    assert "is private to the agent" in agent.trouble

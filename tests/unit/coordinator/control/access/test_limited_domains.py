@@ -35,7 +35,7 @@ async def test_her_labels_are_left_out_with_the_same_words_whether_or_not_their_
             text = await deploy(
                 room, room.token, "own", HERS | {"domains": [{"name": host, "implied": True}]}
             )
-            assert f'"warnings":["{host} is left out: restricted users cannot assign domains"]' in text
+            assert f'"warnings":["{host} is ignored: restricted users cannot assign domains"]' in text
             assert not hers(room).spec.domains
 
 
@@ -45,7 +45,9 @@ async def test_she_sees_the_domain_of_her_workload_and_nothing_of_those_who_shar
         other = HIDDEN | {"domains": [shared, shared | {"path": f"/{WORD}"}]}
         await deploy(room, admin, "shop", HERS | {"domains": [shared]}, other)
         _, text = await room.say("GET", "/v1/workloads/hers")
-        assert f'"https://{HOST}","workloads":[],"state":"failed","why":"an administrator sees why"' in text
+        assert (
+            f'"https://{HOST}","workloads":[],"state":"failed","why":"ask an administrator for the reason"'
+        ) in text
         room.assert_silent(text)
 
 
@@ -62,7 +64,7 @@ async def test_her_failed_workload_does_not_come_back_to_a_path_that_a_hidden_on
         await deploy(room, admin, "shop", HIDDEN | {"domains": [{"name": HOST}]})
         for action, body in (("restart", {}), ("scale", {"replicas": 2})):
             status, text = await room.say("POST", f"/v1/workloads/hers/{action}", body)
-            assert (status, f"would take the domain {HOST} back" in text) == (400, True), text
+            assert (status, f"would reclaim the domain {HOST}, and" in text) == (400, True), text
             room.assert_silent(text)
 
 

@@ -239,7 +239,7 @@ async def test_an_application_is_theirs_while_nothing_of_it_is_hidden(tmp_path) 
         admin, parts = await one.far.token("root2", Granted.ADMIN), one.far.parts
         assert (await _deploy(one, one.token, "shop", {}))[0] == 200
         status, text = await _deploy(one, admin, "shop", {"name": "store"})
-        assert (status, "mine of ana" in text) == (200, True), text
+        assert (status, "mine, which belongs to the restricted user ana" in text) == (200, True), text
         # Her workload may change there, but enters no network and gets no company.
         assert (await _deploy(one, one.token, "shop", {"command": ["id"]}))[0] == 200
         for workload in ({"together": {}}, {"name": "second"}):
@@ -269,18 +269,18 @@ async def test_a_limited_person_takes_no_name_that_leads_others_astray_and_keeps
             status, text = await _deploy(one, one.token, "shop", {"names": names})
             assert (status, REFUSED in text) in {(200, False), (400, True)}, text
             assert "store" not in text
-            return "".join(re.findall(r"takes the name [^,]*", text)[:1])
+            return "".join(re.findall(r"claims the [^,]*", text)[:1])
 
         assert await refusal("cache", "proxy/cache") == ""
-        assert await refusal("/cache") == "takes the name /cache in the whole cluster"
+        assert await refusal("/cache") == "claims the cluster-wide name /cache"
         given = {"names": ["cache", "/cache"], "constraints": ["label.room==lab"]}
         assert (await _deploy(one, admin, "shop", given, {"name": "store"}))[0] == 200
         assert await refusal("cache", "/cache") == ""
         for new in ("db", "proxy/db"):
-            assert await refusal("cache", new) == f"takes the name {new} in shop"
+            assert await refusal("cache", new) == f"claims the name {new} in the app shop"
         # A name that she gave up is a new one.
         assert await refusal("cache") == ""
-        assert await refusal("cache", "/cache") == "takes the name /cache in the whole cluster"
+        assert await refusal("cache", "/cache") == "claims the cluster-wide name /cache"
         shown = [(await one.say("GET", "/v1/workloads/mine", token=token))[1] for token in (one.token, admin)]
         assert ["store" in text for text in shown] == [False, True]
 
@@ -298,7 +298,7 @@ async def test_a_limited_person_keeps_her_services_beside_hidden_workloads_and_c
             ("mail", {"external_names": {"mail": "example.org"}}),
         ):
             _, text = await _deploy(one, one.token, "shop", {"pod": pod | change})
-            assert f"takes the name {name} in shop" in text
+            assert f"claims the name {name} in the app shop" in text
 
 
 async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -> None:
@@ -314,7 +314,7 @@ async def test_folders_that_get_backups_are_kept_from_limited_people(tmp_path) -
 
         assert await mount("nas") == 200
         for _ in ("it has the folder", "a revert would bring the folder back"):
-            with pytest.raises(SwarmletError, match=r"ana, .* through mine"):
+            with pytest.raises(SwarmletError, match=r"restricted user ana .* through the workload mine"):
                 await reserve_folder(steps, "shop", "backups")
             assert await mount("films") == 200
         assert (await one.say("POST", "/v1/workloads/mine/stop"))[0] == 200
@@ -338,7 +338,7 @@ async def test_a_file_of_others_counts_for_a_limited_person_once_she_has_sent_it
             status, words = await _deploy(
                 one, one.token, "own", {field: [file if field == "files" else volume]}
             )
-            assert status == 200 or "nobody uploaded" in words, words
+            assert status == 200 or "was not uploaded" in words, words
             return said["whole"], status == 200
 
         theirs, hers = b"password=1234", b"level=1"
@@ -361,7 +361,7 @@ async def test_no_token_mounts_a_folder_in_place(tmp_path) -> None:
         requests = [*_requests("own", [{"folders": [DATA | {"source": "/srv/shop/data"}]}])]
         for path, body in (*requests, ("/v1/restores", {"deployment": requests[1][1], "trees": []})):
             status, text = await one.say("POST", path, body, token)
-            assert (status, "at the local socket" in text) == (400, True), (path, text)
+            assert (status, "on the coordinator's local socket" in text) == (400, True), (path, text)
 
 
 async def test_a_limited_person_starts_and_removes_her_own_applications_alone(tmp_path) -> None:

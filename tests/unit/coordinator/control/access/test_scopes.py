@@ -355,7 +355,7 @@ async def test_a_refusal_names_what_was_tried_and_no_step_that_the_user_cannot_t
         assert "listing volumes needs access to the whole cluster" in (await one.say("GET", "/v1/volumes"))[1]
         unlabelled = WORK | {"constraints": ["label.disk==ssd"]}
         tried = (await one.say("POST", "/v1/workloads/dry-run", unlabelled))[1]
-        assert "ask an administrator for this:  stratoswarm nodes label lab-pi disk=ssd" in tried
+        assert "ask an administrator to do this:  stratoswarm nodes label lab-pi disk=ssd" in tried
         hidden = WORK | {"name": f"{WORD}-db"}
         for path, body in (("/v1/workloads", hidden), ("/v1/deployments", {"workloads": [hidden]})):
             text = (await one.say("POST", path, body))[1]

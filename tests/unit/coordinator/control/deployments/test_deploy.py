@@ -71,7 +71,7 @@ async def test_what_failed_is_tried_again_by_the_same_file(tmp_path) -> None:
         [replica] = (await shown(client, "job"))["assignments"]
         await client.parts.observe(replica["assignment_id"], AssignmentState.FAILED)
         again = await deploy(client, job)
-        assert (again["job"]["change"], again["job"]["detail"]) == ("create", "it failed before")
+        assert (again["job"]["change"], again["job"]["detail"]) == ("create", "the previous run failed")
 
 
 async def test_what_is_gone_from_the_file_ends_only_when_that_is_asked(tmp_path) -> None:
@@ -205,7 +205,7 @@ async def test_a_replica_goes_where_it_is_sent_if_that_node_can_take_it(tmp_path
         await client.parts.join("other")
         status, answer = await client.ask("POST", "/v1/workloads/web/migrate", {"node": "other"})
         assert status == 400
-        assert "other cannot take web" in answer["error"]["what"]
+        assert "other cannot run web" in answer["error"]["what"]
         assert (await client.ask("POST", "/v1/workloads/web/migrate", {"node": "next"}))[0] == 200
         await placed(client, "web", 2)
         new = next(one for one in (await shown(client, "web"))["assignments"] if one["replica"] == 1)
@@ -242,7 +242,7 @@ async def test_a_file_that_nobody_brought_is_refused_by_its_path_and_taken_once_
         for path, asked in (("/v1/deployments", body), ("/v1/workloads", {**WEB, "files": [file]})):
             status, answer = await client.ask("POST", path, asked)
             assert (status, answer["error"]["code"]) == (400, "SWL-608")
-            assert "web: nobody uploaded app/sensor.py" in answer["error"]["what"]
+            assert "web: app/sensor.py was not uploaded" in answer["error"]["what"]
         await deploy(client, {**WEB, "files": [file]}, dry_run=True)  # it comes only if that is well
         await client.ask("PUT", f"/v1/content/{digest}?size={len(content)}", raw=content)
         assert (await deploy(client, {**WEB, "files": [file]}))["web"]["change"] == "create"
@@ -283,7 +283,7 @@ async def test_a_workload_on_every_node_names_the_nodes_that_do_not_fit_and_why(
         await deploy(client, {**everywhere, "constraints": ["name!=nas"]}, nowhere)
         await placed(client, "web", 2)
         assert (
-            "These do not fit: nas: the constraint name!=nas"
+            "These nodes do not fit: nas: the constraint name!=nas"
             in (await shown(client, "web"))["placement_note"]
         )
         camera = await shown(client, "camera")

@@ -64,7 +64,7 @@ def test_a_service_that_ended_well_is_updated_and_not_made_anew() -> None:
 def test_a_paused_update_begins_anew_whatever_changes() -> None:
     found = difference(SERVICE, {"priority": 5}, rollout=Rollout(phase=Phase.PAUSED))
     assert found.change is Change.UPDATE
-    assert found.detail == "priority 0 to 5, its paused update starts over"
+    assert found.detail == "priority 0 to 5, the paused update starts over"
 
 
 def test_a_volume_with_another_name_is_told_as_what_it_leaves_behind() -> None:

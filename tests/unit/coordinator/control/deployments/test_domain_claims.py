@@ -26,8 +26,8 @@ from tests.unit.coordinator.domains.samples import SHOP, with_proxy
     ("path", "fields", "why"),
     [
         ("blog/web", {"domains": (Domain(SHOP, "/blog"),)}, "belongs to the app shop"),
-        ("shop/api", {"domains": (Domain(SHOP, "/ADMIN/"),)}, "too, with other settings"),
-        ("shop/api", {"domains": (Domain(SHOP, certificate="new"),)}, "has the certificate tls"),
+        ("shop/api", {"domains": (Domain(SHOP, "/ADMIN/"),)}, "with different settings"),
+        ("shop/api", {"domains": (Domain(SHOP, certificate="new"),)}, "already uses the certificate tls"),
         ("blog/proxy", {"proxy": Proxy()}, "one proxy"),
     ],
 )
@@ -74,11 +74,11 @@ async def test_a_workload_gives_its_path_up_when_it_is_pruned(tmp_path, is_stopp
         if is_stopped_first:
             await client.ask("POST", "/v1/workloads/admin/stop", {})
             (warning,) = (await deployed(client, at("web")))["warnings"]
-            assert warning.startswith(f"{SHOP}/admin returns error 503, since admin has it and is stopped;")
-            await deployed(client, at("web"), prune=True, dry_run=True)
-            assert (await reasons(client))["/admin"].startswith(
-                "visitors get the error 503: admin is stopped;"
+            assert warning.startswith(
+                f"{SHOP}/admin returns error 503, because it is routed to admin, which is stopped;"
             )
+            await deployed(client, at("web"), prune=True, dry_run=True)
+            assert (await reasons(client))["/admin"].startswith("visitors get error 503: admin is stopped;")
         assert (await deployed(client, at("web"), prune=True))["warnings"] == []
         assert [*await reasons(client)] == ["/"]
 
@@ -164,11 +164,11 @@ async def test_a_new_proxy_stops_the_one_that_failed_before_it(tmp_path) -> None
 async def test_a_dry_run_names_domains_with_what_keeps_them_from_being_served(tmp_path) -> None:
     async with api(tmp_path, planning=False) as client:
         view = await deployed(client, at("web", "/a"), at("wiki", host="wiki.locl"), dry_run=True)
-    off = "domains are off:  stratoswarm domains on  starts the proxy that serves them"
+    off = "domains are off; to start the proxy that serves them, run  stratoswarm domains on"
     assert [item["domains"] for item in view["items"]] == [
         {f"https://{SHOP}/a": off},
         {"https://wiki.locl": off},
     ]
     assert view["warnings"] == [
-        "wiki.locl counts as a public name, which needs DNS: did you mean wiki.local?"
+        "wiki.locl is treated as a public domain, which needs a DNS record: did you mean wiki.local?"
     ]

@@ -36,13 +36,13 @@ async def test_an_old_agent_gets_a_plain_file_and_a_volume_after_its_update(tmp_
         restore = {"deployment": await with_file(client, b"one"), "trees": ["volumes/web/0/users.db"]}
         _, answer = await client.ask("POST", "/v1/restores", restore)
         assert "would not get its data in /users.db" in answer["error"]["what"]
-        assert "writes to /users.db is gone at its next start" in (await deployed(client, b"one"))[1]
+        assert "makes to /users.db are lost at its next start" in (await deployed(client, b"one"))[1]
         await placed(client, "web", 1)
         spec = (await shown(client, "web"))["spec"]
         assert ([file["path"] for file in spec["files"]], spec.get("volumes", [])) == (["users.db"], [])
 
         client.parts.cluster.put_features(uid, features.names())
-        assert "has written there so far is not kept" in (await deployed(client, b"one"))[1]
+        assert "has written so far are not kept" in (await deployed(client, b"one"))[1]
         assert await deployed(client, b"one") == ("unchanged ", "")
         assert await deployed(client, b"two") == ("update files users.db", "")
 
@@ -64,6 +64,6 @@ async def test_a_folder_without_a_listing_restarts_nothing_until_it_changes(tmp_
         assert "gets no later changes" in await deploy(b"one")
         await placed(client, "web", 1)
         client.parts.cluster.put_features(uid, features.names())
-        assert (await deploy(b"one")).startswith("unchanged web continues")
+        assert (await deploy(b"one")).startswith("unchanged web keeps")
         assert [await deploy(b"second"), await deploy(b"second")] == ["update", "unchanged"]
         assert (await shown(client, "web"))["spec"]["volumes"][0]["earlier"]["size"] == len(b"one")

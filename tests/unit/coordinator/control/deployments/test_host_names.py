@@ -34,8 +34,8 @@ def test_a_container_that_is_spread_keeps_the_names_that_its_engine_gave(togethe
 @pytest.mark.parametrize(
     ("rows", "refusal"),
     [
-        ([service("shop/sql", "/DB")], "the name /db leads to store already"),
-        ([service("shop/a", "/x"), service("shop/b", "/x")], "the name /x leads to a already"),
+        ([service("shop/sql", "/DB")], "the name /db is already used by store"),
+        ([service("shop/a", "/x"), service("shop/b", "/x")], "the name /x is already used by a"),
         ([service("shop/sql", "db", "proxy/db", "/other")], ""),
         ([service("blog/store", "/db")], ""),
         ([service("blog/new", "/db"), service("blog/store")], ""),
@@ -57,7 +57,9 @@ def test_a_name_for_all_belongs_to_one_running_workload(rows, refusal) -> None:
 
 def test_a_name_of_two_workloads_is_warned_of_unless_their_engine_shares_it() -> None:
     specs = [service("shop/db").spec, service("shop/cache", "db").spec]
-    assert [*doubled("shop", specs)] == ["db and cache have the name db, which leads to only one of them"]
+    assert [*doubled("shop", specs)] == [
+        "db and cache both use the name db, which resolves to only one of them"
+    ]
     assert not [*doubled("shop", [service(f"shop/{name}", together=Together(("x",))).spec for name in "ab"])]
 
 

@@ -54,10 +54,10 @@ def test_each_operation_of_a_json_patch(operation: dict[str, Any], result: objec
         ([{"op": "replace", "path": "/l/2", "value": 0}], "has no '/l/2'"),
         ([{"op": "remove", "path": "/l/-"}], "has no '/l/-'"),
         ([{"op": "test", "path": "/l/0", "value": 2}], "the test of /l/0 failed"),
-        ([{"op": "add", "path": "l", "value": 0}], "begins with /"),
+        ([{"op": "add", "path": "l", "value": 0}], "must begin with /"),
         ([{"op": "add", "path": "/m"}], "needs a  value"),
         ([{"op": "copy", "from": "/l", "path": "/l/-"}] * 30, "more than 50000 values"),
-        ({}, "is a list"),
+        ({}, "must be a list"),
     ],
 )
 def test_a_json_patch_that_does_not_fit_says_why(operations: object, words: str) -> None:
@@ -105,7 +105,7 @@ def test_a_strategic_patch_merges_by_keys_and_follows_directives(
 
 
 def test_an_item_without_its_key_and_a_value_that_is_too_deep_are_refused() -> None:
-    with pytest.raises(PatchError, match="each item of containers needs its name"):
+    with pytest.raises(PatchError, match="each item of containers must have the field name"):
         strategic_patch({}, {"containers": [{"image": "x"}]})
     deep: list[Any] = []
     for _ in range(50):

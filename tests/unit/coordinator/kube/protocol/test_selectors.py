@@ -52,11 +52,11 @@ def test_fields_select(holds, fails) -> None:
 @pytest.mark.parametrize(
     ("labels", "fields", "words"),
     [
-        ("app=web,", "", "write it as"),
-        ("app in web", "", "write it as"),
+        ("app=web,", "", "use the form"),
+        ("app in web", "", "use the form"),
         ("app>x", "", "whole number"),
-        ("", "spec.image=x", "these do: metadata.name"),
-        ("", "status.phase", "write it as"),
+        ("", "spec.image=x", "supported fields: metadata.name"),
+        ("", "status.phase", "use the form"),
     ],
 )
 def test_a_malformed_selector_is_refused_with_what_to_write(labels, fields, words) -> None:

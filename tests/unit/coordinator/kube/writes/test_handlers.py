@@ -152,7 +152,7 @@ async def test_a_workload_waits_for_its_configmap_starts_with_it_and_follows_it(
         assert kube.rows()["web"].version == 1
         await kube.ok("PATCH", "ConfigMap/page", {"data": {"colour": "blue"}})
         assert (kube.spec().env["COLOUR"], kube.rows()["web"].wanted) == ("blue", 3)
-        assert "Deployment web stays as it is" in (await kube.ok("DELETE", "ConfigMap/page")).warnings
+        assert "Deployment web is left unchanged" in (await kube.ok("DELETE", "ConfigMap/page")).warnings
         assert kube.rows()["web"].version == 2
 
 
@@ -331,7 +331,7 @@ async def test_a_new_workload_whose_name_was_taken_says_so_and_blocks_no_other(t
         other = {"kind": "process", "name": "web", "mode": "service", "command": ["sleep", "7"]}
         await kube.admin_api("deployments", {"app": "shop", "workloads": [other]})
         await end_pause(kube, monkeypatch)
-        assert "which exists" in (await kube.ok("GET", "StatefulSet/web")).body["status"]["message"]
+        assert "which is in use" in (await kube.ok("GET", "StatefulSet/web")).body["status"]["message"]
         assert kube.spec().command == ("sleep", "7")
         await kube.create(thing("ConfigMap", "page"))
         assert kube.rows().keys() == {"first", "web", "zulu"}
@@ -575,7 +575,7 @@ async def test_changes_of_a_paused_deployment_wait_until_it_is_resumed_and_scali
         await kube.create(workload())
         assert not (await kube.ok("PATCH", "Deployment/web", {"spec": {"paused": True}})).warnings
         changed = await kube.ok("PATCH", "Deployment/web", of_container(env=[{"name": "A", "value": "b"}]))
-        assert "changes wait until  kubectl rollout resume deploy/web" in changed.warnings
+        assert "changes are not applied until you run  kubectl rollout resume deploy/web" in changed.warnings
         await kube.ok("PATCH", "Deployment/web", {"spec": {"replicas": 2}})
         assert (kube.spec().env, kube.rows()["web"].wanted) == ({}, 2)
         await kube.ok("PATCH", "Deployment/web", {"spec": {"paused": None}})

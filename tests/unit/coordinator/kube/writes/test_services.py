@@ -58,7 +58,7 @@ async def test_a_workload_of_other_origin_has_a_service_until_that_is_deleted(tm
 async def test_a_service_of_a_workload_without_names_says_that_it_is_not_found(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
         await kube.admin_api("deployments", {"app": "shop", "workloads": [WEB | {"names": []}]})
-        assert "the name front is not found" in (await kube.create(service())).warnings
+        assert "the name front does not resolve" in (await kube.create(service())).warnings
 
 
 async def test_the_names_that_a_service_gave_beside_an_old_agent_go_with_it(tmp_path) -> None:

@@ -261,7 +261,7 @@ def test_a_copy_that_is_late_without_a_reason_of_its_own_gets_one() -> None:
     fleet = running("a", health=HealthCheck(http="/", start_s=0), update=UpdatePolicy(deadline_s=20))
     fleet.update(command=SICK)
     fleet.run(40)
-    expected = "no replica made progress in 20 s; replica 1 on a: it has not passed its health check"
+    expected = "no replica made progress in 20 s; replica 1 on a: the health check has not passed"
     assert fleet["w"].rollout.reason == expected
 
 

@@ -53,7 +53,10 @@ def test_a_version_that_heeds_its_window_is_held_and_says_until_when() -> None:
     assert step.rollout is not None
     assert (step.version, step.rollout.next, step.rollout.phase) == (1, 2, Phase.SETTLED)
     assert step.rollout.opens_ms == MONDAY_MS
-    said = "waits for its window (Mon-Fri 02:00-05:00), which opens on Monday 2026-12-21 02:00 Europe/Berlin"
+    said = (
+        "waiting for the update window (Mon-Fri 02:00-05:00), which opens on Monday 2026-12-21 02:00"
+        " Europe/Berlin"
+    )
     assert step.rollout.reason == said
 
 
