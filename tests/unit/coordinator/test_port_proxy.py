@@ -122,7 +122,7 @@ def test_replicas_with_the_published_number_go_to_other_machines() -> None:
     demand = demand_of(spec(**SAME))
     refusal = refuse(demand, HERE, facts_of(HERE, features=names(), here=True), Usage())
     assert refusal is not None
-    assert refusal.reason.startswith("the cluster already publishes port 8000 there")
+    assert refusal.reason.startswith("the cluster already publishes port 8000 on the node")
     assert refuse(demand, AWAY, facts_of(AWAY, features=names()), Usage()) is None
 
 

@@ -45,7 +45,7 @@ GOOD = facts.Facts(
 def test_a_python_that_is_closed_to_workloads_is_a_warning() -> None:
     (found,) = checks.python(_device(python_closed="/root"))
     assert found.state == WARNING
-    assert "/root is not accessible to every user" in found.found
+    assert "/root is not open to every user" in found.found
     assert "a Python that every user can read" in found.fix
     assert not list(checks.python(GOOD))
 

@@ -69,7 +69,7 @@ def test_the_reason_names_what_was_judged():
         " than 4 cores or less than 7.5 GB of memory"
     )
     assert classified("laptop", 8, None).reason.startswith(
-        "laptop with 8 cores and unknown memory; it is a laptop"
+        "laptop with 8 cores and unknown memory; the node is a laptop"
     )
     assert classified(None, None, None).reason.startswith("a device of unknown kind with unknown cores")
 

@@ -102,8 +102,8 @@ def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availabilit
             ("device",),
             (),
             (
-                "the node's owner does not share i2c: SWARM_DEVICES on the node lists the devices that workloads"
-                " may use"
+                "the node's owner does not share i2c: SWARM_DEVICES on the node lists the devices that"
+                " workloads may use"
             ),
         ),
         ((), (Lent("i2c"),), "the node's join token did not allow device"),
@@ -127,8 +127,8 @@ def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabiliti
         (
             Lent("films"),
             (
-                "the node does not share the host folder films; to share it, run  swarmlet share films=/PATH  on"
-                " that node"
+                "the node does not share the host folder films; to share it, run  swarmlet share films=/PATH"
+                "  on that node"
             ),
         ),
         (

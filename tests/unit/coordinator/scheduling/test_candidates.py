@@ -137,8 +137,8 @@ def test_like_refusals_are_told_together() -> None:
         [NodeRef("a", ""), NodeRef("y", "")],
     )
     assert told.summary() == (
-        "n0, n1 and 3 others: 2 cores requested, 1 of 1 free; w, x, z: the node is down: no heartbeat; a, y: the"
-        " constraint zone==a is not met (the node has no value for zone)"
+        "n0, n1 and 3 others: 2 cores requested, 1 of 1 free; w, x, z: the node is down: no heartbeat;"
+        " a, y: the constraint zone==a is not met (the node has no value for zone)"
     )
     assert [name for name, _ in told.first(3)] == ["a", "n0", "n1"]
 
