@@ -178,7 +178,7 @@ def test_it_ends_where_fewer_than_most_would_be_left_and_keeps_a_leader_that_can
     three.members[away].kill()
     archive = release(three, "9.3.0", CANNOT_LEAD)
     code, said = update(three, archive)
-    assert (code, "only 1 of the 3 that vote would be left" in said) == (1, True)
+    assert (code, "only 1 of the 3 voting members would be left" in said) == (1, True)
     assert versions(three) == [__version__] * 2
 
     three.settle()
@@ -247,7 +247,10 @@ def test_a_node_that_votes_waits_for_a_spare_vote_and_another_leader_finishes_it
 
         programs.offer(two.directory / "agents", SIGNER, "9.3.0")
         two.stratoswarm_ok("nodes", "update", "--detach")
-        assert "can spare its vote" in eventually(lambda: lamp("ready"), "its download", 120)["reason"]
+        assert (
+            "have a majority without its vote"
+            in eventually(lambda: lamp("ready"), "its download", 120)["reason"]
+        )
 
         two.settle()
         eventually(lambda: lamp("restarting") or lamp("updated"), "its restart", 120)

@@ -71,7 +71,8 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
             False,
         )
         assert (
-            "in no backup" in home.stratoswarm("volume", "backup", "swarmlet-offsite", str(tmp_path)).stderr
+            "must not be stored in a backup"
+            in home.stratoswarm("volume", "backup", "swarmlet-offsite", str(tmp_path)).stderr
         )
 
         time.sleep(1)  # a backup is named after its second
