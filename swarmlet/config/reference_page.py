@@ -452,7 +452,12 @@ def ailments_table() -> str:
     """Return the table of ailments and their meanings."""
     lines = [_AILMENTS, "| word | meaning | what helps | what the cluster does |", "|---|---|---|---|"]
     for word, meaning in MEANINGS.items():
-        cells = (f"`{word}`", meaning.words, meaning.help, meaning.rule or "others get new workloads first")
+        cells = (
+            f"`{word}`",
+            meaning.words,
+            meaning.help,
+            meaning.rule or "other nodes are preferred for new workloads",
+        )
         lines.append("| " + " | ".join(cells) + " |")
     return "\n".join((*lines, ""))
 
