@@ -11,6 +11,10 @@ step 'mypy' mypy
 step 'types of the library' mypy --module tests.typed.library
 step 'stubs' python -m mypy.stubtest swarmlet._native --allowlist .stubtest-allowlist --ignore-disjoint-bases
 step 'import contracts' lint-imports
+mapfile -t typed < <(grep -l '^// @ts-check' swarmlet/coordinator/dashboard/static/*.js)
+export DENO_NO_UPDATE_CHECK=1
+step 'JavaScript' deno lint --quiet --config scripts/dashboard/deno.json "${typed[@]}"
+step 'types of JavaScript' deno check --quiet --no-remote --config scripts/dashboard/deno.json "${typed[@]}"
 step 'manual' mkdocs build --strict
 step 'zizmor' zizmor --offline --quiet --no-progress --persona auditor .github
 if command -v actionlint >/dev/null; then

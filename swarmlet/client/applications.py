@@ -8,7 +8,6 @@ from typing import Final
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.names import few, to_node_name
-from swarmlet.model.spec import Together
 from swarmlet.model.views import WorkloadView
 
 #: The answers of a coordinator that is too old to store objects, and to a user of a part of the cluster.
@@ -39,20 +38,9 @@ def in_start_order(apps: Sequence[str], api: Api) -> list[WorkloadView]:
     running = members(apps, api)
     if not any(item.spec.together and item.spec.together.after for item in running):
         return running
-    from graphlib import CycleError, TopologicalSorter  # noqa: PLC0415 - ps needs none
+    from swarmlet.model.apps import in_start_order as ordered  # noqa: PLC0415 - ps needs no graphlib
 
-    graph: TopologicalSorter[tuple[str, str]] = TopologicalSorter()
-    listed = (*sorted(members(apps, api, ended=True), key=lambda item: item.created_ms), *running)
-    for spec in {item.spec.name: item.spec for item in listed}.values():
-        together = spec.together or Together()
-        graph.add(("", spec.name), *((spec.app, name) for name in together.after))
-        for name in together.names:
-            graph.add((spec.app, name), ("", spec.name))
-    try:
-        places = {key: place for place, key in enumerate(graph.static_order())}
-    except CycleError:
-        return running
-    return sorted(running, key=lambda item: places["", item.spec.name])
+    return ordered(running, sorted(members(apps, api, ended=True), key=lambda item: item.created_ms))
 
 
 def last_updated(services: Iterable[WorkloadView], api: Api) -> list[str]:

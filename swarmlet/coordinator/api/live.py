@@ -30,8 +30,8 @@ from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.log_lines import Reader
 
-#: Most topics of one page at a time, and most bytes of a request.
-MOST: Final = 16
+#: Most topics of one page at a time, and most bytes of a request. An app's logs need one for each service.
+MOST: Final = 48
 _LONGEST: Final = 4096
 #: Seconds for a page without a header to send its token.
 _PROOF_S: Final = 2.0

@@ -67,6 +67,21 @@ async def _workloads(context: Context, _ref: str) -> AsyncIterator[tuple[str, by
         yield row
 
 
+async def _apps(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    from swarmlet.coordinator.control import apps  # noqa: PLC0415 - only for the dashboard
+
+    for view in apps.listing(context):
+        yield view.key, _encode(view)
+        await asyncio.sleep(0)
+
+
+async def _app(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    from swarmlet.coordinator.control import apps  # noqa: PLC0415 - as above
+
+    view = apps.get(context, ref)
+    yield view.key, _encode(view)
+
+
 async def _pairings(context: Context, _ref: str) -> AsyncIterator[tuple[str, bytes]]:
     async for row in _listed(await pairings.listing(context, _ALL), "pairing_id", {"silent_ms": 0}):
         yield row
@@ -99,6 +114,8 @@ TOPICS: Final[Mapping[str, Topic]] = {
     "node-states": Topic(Role.VIEWER, partial(_nodes, quiet=_AGES | _LOADS), part=True),
     "problems": Topic(Role.VIEWER, _problems, part=True),
     "workloads": Topic(Role.VIEWER, _workloads, part=True),
+    "apps": Topic(Role.VIEWER, _apps, part=True),
+    "app": Topic(Role.VIEWER, _app, has_ref=True, part=True),
     "events": Topic(Role.VIEWER, _events, has_ref=True),
     "pairings": Topic(Role.VIEWER, _pairings),
     "node": Topic(Role.VIEWER, _node, has_ref=True, part=True),

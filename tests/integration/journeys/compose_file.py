@@ -8,7 +8,7 @@ Object = dict[str, Any]
 
 
 def compose_file(document: Object, data: str) -> Object:
-    """Return the file that says the same as a deploy file with containers; its volume is the path ``data``."""
+    """Return the equivalent of a deploy file with containers; its volume is the path ``data``."""
     services = {name: _service(fields, data) for name, fields in document["workloads"].items()}
     return {"name": document["app"], "x-together": document.get("together", False), "services": services}
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 from msgspec import UNSET
@@ -84,12 +85,9 @@ def take_with_backup(swarm: Swarm, step: str, words: list[str], *, waits: bool) 
 def take(swarm: Swarm, step: str, words: list[str], *, waits: bool) -> None:
     api = swarm.api
     match step, *words:
-        case "deploy", file:
-            swarm.deploy(file, privileged=is_privileged(file)) if waits else paste(swarm, file)
-        case "use-shared", file if waits:
-            swarm.deploy(file, privileged=is_privileged(file), use_shared=True)
-        case "use-shared", file:
-            paste(swarm, file, use_shared=True)
+        case "deploy" | "use-shared", file:
+            deploy = partial(swarm.deploy, privileged=is_privileged(file)) if waits else partial(paste, swarm)
+            deploy(file, use_shared=step == "use-shared")
         case "revert", name:
             api.workloads.steer_update(name, SteerRequest(action=UpdateAction.REVERT))
         case "scale", name, count:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterable, Sequence
-from typing import Final
 
 import msgspec
 
@@ -13,16 +12,12 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit
+from swarmlet.model.apps import READY, grouped, newest, state_of_app
 from swarmlet.model.brief_views import shown_state
 from swarmlet.model.names import few
 from swarmlet.model.responses import View
 from swarmlet.model.states import TERMINAL
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import ends_by_itself
-
-_READY: Final = ("running", "scheduled", "succeeded")
-#: An app has the first of these states that one of its workloads has. All other states are errors, and win.
-_STATES: Final = ("pending", "starting", "stopping", "stopped", *_READY)
 
 
 class AppRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,31 +58,16 @@ def apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def app_rows(items: Iterable[WorkloadView]) -> list[AppRow]:
     """Group workloads by app. A service without an app counts as one, as for ``start`` and ``rm``."""
-    oldest_first = sorted((item for item in items if not item.spec.one_off), key=lambda item: item.created_ms)
-    newest = {(item.spec.app, item.spec.own_name): item for item in oldest_first}
-    groups: dict[tuple[str, str], list[WorkloadView]] = {}
-    for (app, name), item in sorted(newest.items()):
-        if not item.dropped and (app or not (ends_by_itself(item.spec) or item.spec.lease_s)):
-            groups.setdefault((app or name, app), []).append(item)
-    return [_row(name, members) for (name, _), members in sorted(groups.items())]
+    current = (item for item in newest(items) if not item.dropped)
+    return [_row(name, members) for name, members in grouped(current)]
 
 
 def _row(name: str, members: Sequence[WorkloadView]) -> AppRow:
     states = {item.spec.own_name: str(shown_state(item)) for item in members}
-    worst = min(members, key=_rank)
-    state, reason = states[worst.spec.own_name], ""
-    if state == "stopped" and {"running", "scheduled"} & {*states.values()}:
-        state, reason = "partly-stopped", f"{worst.spec.own_name} is stopped"
-    elif state not in {"stopped", *_READY}:
-        reason = f"{worst.spec.own_name}: {worst.reason or state}"
+    state, reason = state_of_app([(item.spec.own_name, item) for item in members])
     nodes = {one.node for item in members for one in item.assignments if one.state not in TERMINAL}
     urls = [link.url for item in members for link in item.links]
     return AppRow(name=name, state=state, reason=reason, workloads=states, nodes=sorted(nodes), urls=urls)
-
-
-def _rank(item: WorkloadView) -> int:
-    state = shown_state(item)
-    return _STATES.index(state) if state in _STATES else -1
 
 
 def _table(rows: Sequence[AppRow], *, wide: bool) -> Table:
@@ -95,7 +75,7 @@ def _table(rows: Sequence[AppRow], *, wide: bool) -> Table:
         [
             row.name,
             row.state,
-            f"{sum(state in _READY for state in row.workloads.values())}/{len(row.workloads)}",
+            f"{sum(state in READY for state in row.workloads.values())}/{len(row.workloads)}",
             few(row.nodes, len(row.nodes) if wide else 3) or "-",
             ",".join(row.urls if wide else row.urls[:1]) or "-",
             row.reason or "-",

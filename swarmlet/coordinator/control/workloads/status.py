@@ -94,7 +94,7 @@ async def listing(
     """
     return Listing(
         paging.WORKLOADS.rest(context.services.cluster.workloads.values(), page.after),
-        _shown_workloads(context, brief=brief, hidden=hidden),
+        shown_workloads(context, brief=brief, hidden=hidden),
         lambda next_page: WorkloadList(items=(), next=next_page),
         paging.WORKLOADS.cursor,
         page.limit,
@@ -102,9 +102,10 @@ async def listing(
     )
 
 
-def _shown_workloads(
+def shown_workloads(
     context: Context, *, brief: bool, hidden: frozenset[WorkloadState]
 ) -> Callable[[Sequence[WorkloadRecord]], list[WorkloadRow] | list[WorkloadView]]:
+    """Return a function that shows workloads as a list has them."""
     cluster = context.services.cluster
     reasons, is_admin = Reasons(cluster, context.services.planning), context.role >= Role.ADMIN
 

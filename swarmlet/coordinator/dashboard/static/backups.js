@@ -81,7 +81,7 @@ function Upload({ choose }) {
     <${Failure} why=${state.failure} />`;
 }
 
-const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+export const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
 
 const nodesOf = (volumes) => [...new Set(volumes.map((one) => one.node))];
 
@@ -90,7 +90,7 @@ const lastUsed = (volumes) => [...new Map([...volumes].sort((a, b) => Boolean(a.
   .map((one) => [`${one.workload}/${one.replica}/${one.name}`, one])).values()];
 
 /** Asks before a restore. Without `present` volumes it replaces nothing, so data that the page missed makes the coordinator refuse. */
-function Restore({ backup, present, begun, close }) {
+export function Restore({ backup, present, begun, close }) {
   const [change, failure] = useChange();
   const [chosen, setChosen] = useState("");
   const [copy, setCopy] = useState("");
@@ -111,9 +111,10 @@ function Restore({ backup, present, begun, close }) {
     // An earlier coordinator refuses the fields that it does not know, so those that say nothing are left out.
     const more = { only: only.length > 0 ? only : undefined, name: copy.trim() || undefined, dry_run: isDryRun || undefined };
     const options = { ...backup.place, to, replace: own.length > 0, ...more };
-    if (!await change("POST", backup.path, options)) return;
+    const answer = await change("POST", backup.path, options);
+    if (!answer) return;
     if (!isDryRun) close();
-    begun();
+    begun(answer);
   };
   return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${(event) => { event.preventDefault(); send(false); }}>
     <p>${name} will get the data ${only.length === 0 && "and the version "}that it had on ${timeOf(backup)}.</p>

@@ -1,8 +1,9 @@
 // Every device of the first page: as cards, as the cells of a map, or as a table.
 import { Component, html, useEffect, useState } from "./vendor/preact.js";
 import { ask, now } from "./wire.js";
-import { Bar, cell, degrees, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
+import { Bar, cell, degrees, Empty, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
 import { useTicks } from "./each.js";
+import { Icon } from "./icon.js";
 import { Find, found, setQuery } from "./search.js";
 import { Selection } from "./selection.js";
 
@@ -14,7 +15,7 @@ const SHOWN_LINES = 100;
 const HOUR_MS = 3600000;
 const GROUPS = { class: (node) => node.node_class, state: (node) => stateName(mood(node)), version: (node) => node.version };
 
-export function Devices({ nodes: rows, work, problems, query }) {
+export function Devices({ nodes: rows, work, problems, query, isPage }) {
   const may = useMay();
   const nodes = [...rows.values()].sort((a, b) => inOrder(a.name, b.name));
   const isMap = nodes.length > MOST_CARDS;
@@ -31,21 +32,22 @@ export function Devices({ nodes: rows, work, problems, query }) {
     groups.get(name).push(node);
   }
   return html`<section aria-labelledby="devices" class=${query.table ? "whole" : ""}>
-    <div class="heading"><h2 id="devices">Nodes <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span></h2>
-      ${may("admin") && html`<a class="button" href="#/add">Add a device</a>`}</div>
-    <div class="tools filters"><${Find} value=${query.find} example="city=berlin hot" />
+    <div class="heading"><${isPage ? "h1" : "h2"} id="devices">Nodes <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span><//>
+      ${may("admin") && html`<a class="button ${isPage ? "primary" : ""}" href="#/add"><${Icon} name="plus" />Add a device</a>`}</div>
+    ${nodes.length === 0 && html`<${Empty} icon="server" title="No nodes yet">Add a device to run apps on it.<//>`}
+    <div class="tools filters" hidden=${nodes.length === 0 || !(isPage || isMap || query.find || query.table)}><${Find} value=${query.find} example="city=berlin hot" />
       <label>Group by <select value=${by} onChange=${(event) => setQuery({ by: event.target.value })}>
         <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option value=${name}>${name}</option>`)}
         ${labels.map((name) => html`<option value="label:${name}">${name}</option>`)}</select></label>
       <button type="button" aria-pressed=${Boolean(query.table)} onClick=${() => setQuery({ table: query.table ? null : 1 })}>
         Table view</button></div>
-    ${shown.length === 0 && html`<p class="quiet">No node matches your search</p>`}
+    ${shown.length === 0 && nodes.length > 0 && html`<p class="quiet">No node matches your search</p>`}
     ${tick && shown.length > 0 && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === shown.length}
       onChange=${(event) => tick(shown, event.target.checked)} /> All ${shown.length}</label>
       ${chosen.length > 0 && html`<div><${Selection} nodes=${chosen} isMany /></div>`}</div>`}
     <div class=${isMap && !query.table ? "groups" : ""}>
       ${[...groups].sort(([a], [b]) => inOrder(a, b)).map(([name, some]) => html`<div key=${name}>
-        ${by && html`<h3>${name} <span class="quiet">${some.length}</span></h3>`}
+        ${by && html`<${isPage ? "h2" : "h3"} class="group">${name} <span class="quiet">${some.length}</span><//>`}
         <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} ticked=${ticked} tick=${tick}
           hasLines=${nodes.length <= MOST_LINES} /></div>`)}</div>
   </section>`;
@@ -101,12 +103,12 @@ class Card extends Component {
   shouldComponentUpdate(next) { return next.node !== this.props.node; }
 
   render({ node, hasLine }) {
-    const [tone, symbol] = look(mood(node));
+    const [tone, icon] = look(mood(node));
     const isThere = node.state !== "down"; // what it measured last is no news
     const cpu = isThere ? node.cpu_permille : null;
     const memory = isThere && node.memory_total ? 1000 * node.memory_used / node.memory_total : null;
     return html`<li><a class="card" href="#/nodes/${node.node_uid}">
-      <strong><span class=${tone} title=${stateName(mood(node))}>${symbol}</span> ${node.name}</strong>
+      <strong><span class=${tone} title=${stateName(mood(node))}><${Icon} name=${icon} /></span> ${node.name}</strong>
       <span class="quiet">CPU ${percent(cpu)}
         ${hasLine ? html`<${LoadLine} uid=${node.node_uid} permille=${cpu} />` : html`<${Bar} permille=${cpu} />`}</span>
       <span class="quiet">Memory ${percent(memory)}<${Bar} permille=${memory} warns /></span>
@@ -133,9 +135,9 @@ class Cell extends Component {
   shouldComponentUpdate(next) { return next.told !== this.props.told || next.first !== this.props.first; }
 
   render({ uid, told, state, first }) {
-    const [tone, symbol] = look(state);
+    const [tone, icon] = look(state);
     return html`<li><a class="cell ${tone}" href="#/nodes/${uid}" title=${told} aria-label=${told}
-      tabindex=${first ? 0 : -1}><span aria-hidden="true">${symbol}</span></a></li>`;
+      tabindex=${first ? 0 : -1}><${Icon} name=${icon} /></a></li>`;
   }
 }
 

@@ -36,6 +36,13 @@ function Event({ of: one }) {
 const Change = ({ of: one }) => html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${one.sentence ?? `${one.actor}: ${one.action} ${one.called || one.subject}`}
   ${!one.sentence && html` <span class="quiet">${one.detail}</span>`}</p></li>`;
 
+/** The last few events, for the first page. */
+export function RecentEvents() {
+  const events = [...(useTopic("events").rows?.values() || [])].filter(isNews).sort((a, b) => b.sequence - a.sequence).slice(0, RECENT - 2);
+  return events.length > 0 && html`<div class="heading"><h2>Recent events</h2><a href="#/events">All events</a></div>
+    <ul class="rows recent" aria-label="Recent events">${events.map((one) => html`<${Event} key=${one.sequence} of=${one} />`)}</ul>`;
+}
+
 function Happened({ query }) {
   const { rows, failure } = useTopic("events");
   if (failure) return html`<${Failure} why=${failure} />`;
@@ -43,7 +50,7 @@ function Happened({ query }) {
   const describe = (one) => `${one.node} ${one.workload || ""} ${one.what} ${WORDS[one.what]?.[0] || ""} ${one.detail}`;
   const shown = found([...rows.values()].filter(isNews), query.find, describe).sort((a, b) => b.sequence - a.sequence);
   return html`<div class="tools filters"><${Find} value=${query.find} example="pi down" /></div>
-    ${shown.length === 0 ? html`<p class="quiet">${rows.size ? "No event matches your search" : "Nothing has happened since the coordinator started"}</p>`
+    ${shown.length === 0 ? html`<p class="quiet">${rows.size ? "No event matches your search" : "No events yet"}</p>`
     : html`<ul class="rows" aria-label="What happened">${shown.map((one) => html`<${Event} key=${one.sequence} of=${one} />`)}</ul>`}`;
 }
 

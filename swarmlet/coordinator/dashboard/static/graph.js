@@ -2,7 +2,13 @@
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { load } from "./library.js";
 
-const HEIGHT = 130;
+const HEIGHT = 150;
+const COLOURS = 12;
+/** Each time span with the history that it is a part of, and its length in seconds. */
+export const SPANS = { "1 hour": ["hour", 3600], "1 day": ["week", 86400], "7 days": ["week", 604800] };
+
+export const SpanChoice = ({ span, choose }) => html`<div class="segments">${Object.keys(SPANS).map((name) => html`
+  <button type="button" aria-pressed=${span === name} onClick=${() => choose(name)}>${name}</button>`)}</div>`;
 
 /** Writes times as the reader's language does: hours within a day, dates over a week. */
 function times(_, ticks) {
@@ -11,12 +17,20 @@ function times(_, ticks) {
   return ticks.map((tick) => new Date(tick * 1000).toLocaleString([], form));
 }
 
+/** Returns the places of values without a neighbour, which no line would show. */
+const loners = ({ data }, row) => data[row].flatMap((value, at, all) => (value !== null && (all[at - 1] ?? all[at + 1] ?? null) === null ? [at] : []));
+
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-export function Graph({ title, from, step, values, format, least }) {
+/** Each of `series` has a `name` and `values`. The time before the first value is not shown. */
+export function Graph({ title, from, step, series, format, least }) {
   const place = useRef(null);
   const [plot, setPlot] = useState(null);
-  const data = [values.map((_, at) => (from + at * step) / 1000), values];
+  const { length } = series[0].values;
+  const firstKnown = Math.min(...series.map(({ values }) => values.findIndex((value) => value !== null)).filter((at) => at >= 0));
+  const skipped = Math.max(0, Math.min(firstKnown, length - Math.ceil(length / 12)));
+  const data = [series[0].values.map((_, at) => (from + at * step) / 1000), ...series.map(({ values }) => values)].map((row) => row.slice(skipped));
+  const isSingle = series.length === 1;
   useEffect(() => {
     let made = null;
     let isHere = true;
@@ -27,7 +41,10 @@ export function Graph({ title, from, step, values, format, least }) {
       const axis = { stroke: () => colour("--quiet"), grid: { stroke: () => colour("--line"), width: 1 }, ticks: { show: false } };
       made = new Plot({
         width: width(), height: HEIGHT, legend: { show: false }, cursor: { y: false },
-        series: [{}, { stroke: () => colour("--accent"), width: 1.5, fill: () => colour("--good-soft"), spanGaps: false }],
+        series: [{}, ...series.map((_, at) => ({
+          stroke: () => colour(isSingle ? "--accent" : `--part${at % COLOURS}`), width: 2, fill: isSingle ? () => colour("--good-soft") : undefined,
+          points: { show: false, filter: loners },
+        }))],
         axes: [{ ...axis, size: 28, space: 80, values: times }, { ...axis, size: 62, values: (_, ticks) => ticks.map(format) }],
         scales: { x: { range: ({ data: [at] }) => [at[0], at.at(-1)] }, y: { range: (_, low, high) => [Math.min(0, low), Math.max(high, least)] } },
       }, data, place.current);
@@ -37,10 +54,11 @@ export function Graph({ title, from, step, values, format, least }) {
     Promise.all(["uplot.js", "uplot.css"].map(load)).then(() => draw(window.uPlot), () => {}); // the values stand above it in words
     return () => { isHere = false; window.removeEventListener("resize", resize); made?.destroy(); };
   }, []);
-  useEffect(() => { plot?.setData(data); }, [plot, from, values]);
-  const known = values.filter((value) => value !== null);
-  const last = [...values].reverse().find((value) => value !== null);
-  return html`<figure><figcaption><strong>${title}</strong> ${format(last)}${" "}
-      <span class="quiet">min ${format(Math.min(...known))}, max ${format(Math.max(...known))}</span></figcaption>
+  useEffect(() => { plot?.setData(data); }, [plot, from, series]);
+  const known = series[0].values.filter((value) => value !== null);
+  const last = (values) => format(values.filter((value) => value !== null).at(-1));
+  return html`<figure><figcaption><strong>${title}</strong>
+      ${isSingle ? html`<span>${last(known)} <span class="quiet">min ${format(Math.min(...known))}, max ${format(Math.max(...known))}</span></span>`
+    : series.map(({ name, values }, at) => html`<span key=${name}><span class="swatch part${at % COLOURS}"></span> ${name} <span class="quiet">${last(values)}</span></span>`)}</figcaption>
     <div ref=${place} aria-hidden="true"></div></figure>`;
 }

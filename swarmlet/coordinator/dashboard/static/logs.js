@@ -1,11 +1,15 @@
 // The output of all replicas together, as it comes.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
 import { askText, Refusal, watch } from "./wire.js";
-import { Failure } from "./parts.js";
+import { Failure, saveAs } from "./parts.js";
+import { Icon } from "./icon.js";
+import { setQuery } from "./search.js";
 
 const KEPT = 5000; // lines that the page remembers
 const SHOWN = 1000; // and draws
 const HUES = 8;
+const MOST_SOURCES = 32; // a page may watch 48 topics
+const CLOCK = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const NEAR_END_PX = 40;
 // So far behind the newest line another replica's may be that was not told yet.
 const BACK_MS = 10000;
@@ -40,34 +44,42 @@ class Told {
   }
 }
 
-/** Returns the lines of a workload, or of one of its replicas, and why there are none. */
-function useLines(id, replica) {
+/** Returns the lines of some workloads, or of one replica of each, in the order of their times, and why some are missing. */
+function useLines(sources, replica) {
   const [lines, setLines] = useState([]);
-  const [failure, setFailure] = useState(null);
+  const [failures, setFailures] = useState({});
   useEffect(() => {
-    const told = new Told();
     let kept = [];
     let count = 0;
     let drawing = 0;
     setLines([]);
-    const ask = () => ({ topic: "logs", ref: id, ...(replica === "" ? {} : { replica: Number(replica) }), ...told.goOn() });
-    const stop = watch(ask, (news) => {
-      setFailure(news.error ? new Refusal(news.error.error) : null);
-      const fresh = (news.lines || []).filter((line) => told.isNew(line));
-      kept = [...kept, ...fresh.map(([from, at, kind, text]) => ({ key: ++count, from, at, kind, text: text.replace(CODES, "") }))];
-      kept = kept.slice(-KEPT);
-      // One drawing a frame, however many messages come.
-      if (fresh.length) drawing ||= requestAnimationFrame(() => { drawing = 0; setLines(kept); });
+    setFailures({});
+    const stops = sources.map(({ id }) => {
+      const told = new Told();
+      const ask = () => ({ topic: "logs", ref: id, ...(replica === "" ? {} : { replica: Number(replica) }), ...told.goOn() });
+      return watch(ask, (news) => {
+        setFailures((before) => (news.error || before[id] ? { ...before, [id]: news.error && new Refusal(news.error.error) } : before));
+        const fresh = (news.lines || []).filter((line) => told.isNew(line));
+        kept = [...kept, ...fresh.map(([from, at, kind, text]) => ({ key: ++count, id, from, at, kind, text: text.replace(CODES, "") }))];
+        kept = (sources.length > 1 ? kept.sort((a, b) => a.at - b.at) : kept).slice(-KEPT);
+        // One drawing a frame, however many messages come.
+        if (fresh.length) drawing ||= requestAnimationFrame(() => { drawing = 0; setLines(kept); });
+      });
     });
-    return () => { cancelAnimationFrame(drawing); stop(); };
-  }, [id, replica]);
-  return [lines, failure];
+    return () => { cancelAnimationFrame(drawing); stops.forEach((stop) => stop()); };
+  }, [sources.map(({ id }) => id).join(), replica]);
+  return [lines, Object.values(failures).find(Boolean)];
 }
 
-/** With `devices`, the lines begin with the device of their replica in place of its number. */
-export function Logs({ id, name, replicas, devices }) {
+/**
+ * Each source is a workload with its `id` and `replicas`. Its lines begin with its `name` if it has one, and with `devices`
+ * with the node of their replica. `chosen` is the name of the only source to show.
+ */
+export function Logs({ name, sources: every, chosen = "", isTall }) {
+  const sources = every.filter((one) => !chosen || one.name === chosen).slice(0, MOST_SOURCES);
   const [which, setWhich] = useState("");
-  const [lines, failure] = useLines(id, which);
+  const hasReplicas = sources.length === 1 && sources[0].replicas > 1;
+  const [lines, failure] = useLines(sources, hasReplicas ? which : "");
   const [held, setHeld] = useState(null); // what is shown while it is paused
   const [asked, setAsked] = useState("");
   const place = useRef(null);
@@ -75,30 +87,46 @@ export function Logs({ id, name, replicas, devices }) {
   const all = held || lines;
   const wanted = asked.toLowerCase();
   const shown = (wanted ? all.filter((line) => line.text.toLowerCase().includes(wanted)) : all).slice(-SHOWN);
+  const places = new Map(every.map(({ id }, at) => [id, at]));
+  const width = Math.max(...sources.map((one) => (one.name?.length ?? -2) + (one.replicas > 1 ? 2 : 0)));
+  const senderOf = ({ id, from }) => {
+    const { name: service, replicas, devices } = every[places.get(id)] || {};
+    const replica = (devices && devices.get(from)) || (from < 0 ? "" : String(from));
+    return service ? `${service}${replicas > 1 && replica ? `.${replica}` : ""}` : replica;
+  };
   // New lines push the others up, unless somebody went up to read.
   useLayoutEffect(() => { if (isAtEnd.current) place.current.scrollTop = place.current.scrollHeight; }, [lines, held, asked]);
   const scrolled = ({ currentTarget: box }) => { isAtEnd.current = box.scrollHeight - box.scrollTop - box.clientHeight < NEAR_END_PX; };
+  const save = () => saveAs(`${name}.log`, new Blob(
+    all.map((line) => `${line.at ? new Date(line.at).toISOString() : "-"} ${senderOf(line) || "-"} ${line.text}\n`), { type: "text/plain" }));
   return html`<form class="tools" onSubmit=${(event) => event.preventDefault()}>
       <input type="search" class="find" aria-label="Find" placeholder="Find" value=${asked} onInput=${(event) => setAsked(event.target.value)} />
-      ${replicas > 1 && html`<label>Replica <input type="number" min="0" placeholder="all" value=${which}
+      ${every.length > 1 && html`<select aria-label="Service" value=${chosen} onChange=${(event) => { setHeld(null); setQuery({ service: event.target.value || null }); }}>
+        <option value="">${every.length > MOST_SOURCES ? `The first ${MOST_SOURCES} services` : "All services"}</option>
+        ${every.map((one) => html`<option key=${one.id} value=${one.name}>${one.name}</option>`)}</select>`}
+      ${hasReplicas && html`<label>Replica <input type="number" min="0" placeholder="all" value=${which}
         onChange=${(event) => setWhich(event.target.value)} /></label>`}
-      <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}>Pause</button>
-      <button type="button" onClick=${() => save(`${name}.log`, all)} disabled=${!all.length}>Save</button></form>
+      <button type="button" aria-pressed=${held !== null} onClick=${() => setHeld(held ? null : lines)}><${Icon} name="circle-pause" />Pause</button>
+      <button type="button" onClick=${save} disabled=${!all.length}><${Icon} name="download" />Save</button></form>
     <${Failure} why=${failure} />
-    <div class="logs" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label="Logs">
+    <div class="logs ${isTall ? "tall" : ""}" ref=${place} onScroll=${scrolled} tabindex="0" role="region" aria-label="Logs">
       ${shown.length === 0 && html`<p class="quiet">${wanted ? "No matching lines" : "No logs yet"}</p>`}
-      ${shown.map((line) => html`<${Line} key=${line.key} line=${line} device=${devices && devices.get(line.from)} />`)}
+      ${shown.map((line) => html`<${Line} key=${line.key} line=${line} sender=${senderOf(line).padEnd(width)} hasTime=${isTall}
+        hue=${every.length > 1 ? places.get(line.id) : line.from} />`)}
     </div>`;
 }
 
-/** The last lines of the version that failed, as `logs --previous` has them. */
-export function FailedOutput({ id, version }) {
+/** The last lines of the version that failed, as `logs --previous` has them; with `isCurrent` that version is still deployed. */
+export function FailedOutput({ id, version, isCurrent }) {
   const [{ text, failure }, setSeen] = useState({});
+  const place = useRef(null);
   useEffect(() => {
-    askText(`/v1/workloads/${id}/logs?previous=true&tail=100`).then((all) => setSeen({ text: all.replace(CODES, "") }), (why) => setSeen({ failure: why }));
+    askText(`/v1/workloads/${id}/logs?tail=100${isCurrent ? "" : "&previous=true"}`).then(
+      (all) => setSeen({ text: all.replace(CODES, "") }), (why) => setSeen({ failure: why }));
   }, []);
-  return html`<h2>Logs of version ${version}</h2>
-    <div class="logs" tabindex="0" role="region" aria-label="Logs of version ${version}">
+  useLayoutEffect(() => { place.current.scrollTop = place.current.scrollHeight; }, [text]);
+  return html`<h3>Logs of version ${version}</h3>
+    <div class="logs" ref=${place} tabindex="0" role="log" aria-label="Logs of version ${version}">
       ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>`;
 }
 
@@ -106,16 +134,8 @@ export function FailedOutput({ id, version }) {
 class Line extends Component {
   shouldComponentUpdate() { return false; }
 
-  render({ line: { from, at, kind, text }, device }) {
-    return html`<div class=${kind.toLowerCase() === "e" ? "err" : ""}><span class="from hue${from < 0 ? "" : from % HUES}"
-      title=${at ? new Date(at).toLocaleString() : ""}>${device || (from < 0 ? "" : from)}</span><bdi>${text}</bdi></div>`;
+  render({ line: { at, kind, text }, sender, hue, hasTime }) {
+    return html`<div class=${kind.toLowerCase() === "e" ? "err" : ""}>${hasTime && at > 0 && html`<time>${CLOCK.format(at)}</time>`}
+      <span class="from hue${hue < 0 ? "" : hue % HUES}" title=${at ? new Date(at).toLocaleString() : ""}>${sender}</span><bdi>${text}</bdi></div>`;
   }
-}
-
-function save(name, lines) {
-  const text = lines.map(({ from, at, text: words }) => `${at ? new Date(at).toISOString() : "-"} ${from < 0 ? "-" : from} ${words}\n`);
-  const link = document.createElement("a");
-  Object.assign(link, { href: URL.createObjectURL(new Blob(text, { type: "text/plain" })), download: name });
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 1000);
 }

@@ -3,27 +3,26 @@ import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./v
 import { ask, begin, connect, hasCode, hasRows, isRelayed, keepUser, lastUser, refusal, useLink } from "./wire.js";
 import { Command, Failure, grantOf, lazy, Loading, Me, useCluster, useMay } from "./parts.js";
 import { routeOf } from "./search.js";
-import { Fleet } from "./fleet.js";
-import { Node } from "./node.js";
-import { Workloads } from "./workloads.js";
-import { Workload } from "./workload.js";
+import { Apps } from "./apps.js";
+import { Fleet, Nodes } from "./fleet.js";
 import { Events } from "./events.js";
+import { MENU, SideBar } from "./menu.js";
+
+const AppPage = lazy(() => import("./app.js"), "AppPage");
+const Node = lazy(() => import("./node.js"), "Node");
+const Workload = lazy(() => import("./workload.js"), "Workload");
+const Workloads = lazy(() => import("./workloads.js"), "Workloads");
 
 /** Pages by the first word of the address behind `#/`; they get the rest of it as `path`, and its options as `query`. */
 const PAGES = {
-  "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Fleet} ...${route} />`,
+  "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Nodes} ...${route} />`,
+  apps: (route) => html`<${route.path[0] ? AppPage : Apps} ...${route} />`,
   workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: lazy(() => import("./run.js"), "Run"),
   shell: lazy(() => import("./terminal.js"), "Shell"), events: Events,
   add: lazy(() => import("./add.js"), "Add"), waiting: lazy(() => import("./waiting.js"), "Waiting"),
   storage: lazy(() => import("./storage.js"), "Storage"), people: lazy(() => import("./people.js"), "People"),
   coordinators: lazy(() => import("./coordinators.js"), "Cluster"), recover: lazy(() => import("./recovery.js"), "Recovery"),
 };
-const MENU = [
-  ["", "Fleet"], ["workloads", "Apps"], ["events", "Events"], ["storage", "Storage"], ["add", "Add a device"], ["people", "Users"],
-  ["coordinators", "Cluster"],
-];
-// So many entries of the menu have room on a phone.
-const ON_PHONE = 3;
 const BANNERS = {
   lost: "No connection to the coordinator; trying again ...",
   gone: "The dashboard's server is not responding. If  stratoswarm ui  has exited, run it again.",
@@ -34,7 +33,7 @@ const NEEDS = { run: "operator", shell: "operator", add: "admin", people: "admin
 // What people are refused who may use the nodes with one label.
 const WHOLE = ["events", "storage", "coordinators"];
 // The entry of the menu that a page without one belongs to.
-const PARENTS = { nodes: "", run: "workloads", shell: "workloads", waiting: "add", recover: "" };
+const PARENTS = { workloads: "apps", run: "apps", shell: "apps", add: "nodes", waiting: "nodes", recover: "nodes" };
 
 function useRoute() {
   const [route, setRoute] = useState(() => routeOf(location.hash));
@@ -84,6 +83,21 @@ function Guarded({ me, needs, ...rest }) {
 // What the coordinator says to somebody whom a proxy has signed in and whom it does not know.
 const UNKNOWN = "SWL-714";
 
+function SignIn() {
+  const [isWrong, setWrong] = useState(false);
+  const submit = (event) => {
+    event.preventDefault();
+    const [, link, token] = /(#[ti]=[\w-]+)|(swarm_api_[\w-]+)/.exec(event.target.elements.code.value) || [];
+    setWrong(!link && !token);
+    if (link || token) location.hash = link || `#t=${token}`;
+  };
+  return html`<form class="panel steps whole-width" onSubmit=${submit}><p>You are not signed in.</p>
+    <label class="whole">Sign-in link or access token <input name="code" type="password" required autocomplete="current-password" /></label>
+    <button class="primary">Sign in</button>
+    <${Failure} why=${isWrong && { what: "That is not a sign-in link or an access token" }} />
+    <p class="quiet">An administrator can create a sign-in link under Users, or with <${Command} text="stratoswarm ui --link --role viewer" /></p></form>`;
+}
+
 /** The page is served by `stratoswarm ui` on one's own machine, or by the coordinator for others. */
 function SignedOut() {
   const [why, setWhy] = useState(refused);
@@ -93,33 +107,26 @@ function SignedOut() {
   }, []);
   if (why) return html`<h1>StratoSwarm</h1><${Failure} why=${why} />`;
   return html`<h1>StratoSwarm</h1>${isOutside
-    ? html`<p>You are not signed in. An administrator can create a sign-in link for this browser:${" "}
-      <${Command} text="stratoswarm ui --link --role viewer" /></p>`
+    ? html`<${SignIn} />`
     : html`<p>Your session has expired. Press Enter in the terminal where <code>stratoswarm ui</code> runs, and open the new link.</p>`}`;
 }
 
-function Menu({ entry, me }) {
+function Menu({ isSignedOut, ...rest }) {
   const may = useMay();
-  const [isWhole, setWhole] = useState(false);
-  const entries = MENU.filter(([name]) => (!NEEDS[name] || may(NEEDS[name])) && !(me?.scope && WHOLE.includes(name)));
-  const link = ([name, title]) => html`<a key=${name} href="#/${name}" aria-current=${title === entry ? "page" : undefined}
-    onClick=${() => setWhole(false)}>${title}</a>`;
-  return html`<nav aria-label="StratoSwarm">${entries.slice(0, ON_PHONE).map(link)}
-    ${entries.length > ON_PHONE && html`<button type="button" class="unfold" aria-expanded=${isWhole} onClick=${() => setWhole(!isWhole)}>
-        More</button>
-      <div class="more ${isWhole ? "" : "folded"}">${entries.slice(ON_PHONE).map(link)}</div>`}</nav>`;
+  const shows = (page) => !isSignedOut && (!NEEDS[page] || may(NEEDS[page])) && !(rest.me?.scope && WHOLE.includes(page));
+  return html`<${SideBar} ...${rest} shows=${shows} />`;
 }
 
 function App() {
   const { path: [first, ...path], query } = useRoute();
   const content = useRef(null);
-  const address = [first, ...path].join("/");
+  const address = [first, ...(first === "apps" ? path.slice(0, 1) : path)].join("/"); // the tabs of an app share their page
   const before = useRef(address);
   const link = useLink();
   const me = useMe(link);
   const cluster = useCluster();
   const Page = Object.hasOwn(PAGES, first) && PAGES[first];
-  const [, entry] = MENU.find(([name]) => name === (PARENTS[first] ?? first)) || [];
+  const [current, entry] = MENU.find(([name]) => name === (PARENTS[first] ?? first)) || [];
   useEffect(() => {
     const title = [path[0], entry, cluster?.name || "StratoSwarm"];
     document.title = title.filter(Boolean).join(" · ");
@@ -135,12 +142,10 @@ function App() {
   return html`<${Me.Provider} value=${me}>
     <a class="skip" href="#content" onClick=${(event) => { event.preventDefault(); content.current.focus(); }}>
       Skip to the content</a>
-    <header><a class="brand" href="#/"><img src="icon.svg" alt="" width="24" height="24" /> <span>${cluster?.name || "StratoSwarm"}</span></a>
-      <${Menu} entry=${entry} me=${me} />
-    </header>
+    <${Menu} current=${current} me=${me} cluster=${cluster} isSignedOut=${link === "signed-out"} />
     <div role="status">${!refusal && Object.hasOwn(BANNERS, link) && html`<p class="banner">
       ${BANNERS[link]}${hasRows() && " The data shown may be out of date."}</p>`}</div>
-    <main id="content" tabindex="-1" ref=${content}>
+    <main id="content" class=${Object.hasOwn(BANNERS, link) ? "stale" : ""} tabindex="-1" ref=${content}>
       ${link === "signed-out" ? html`<${SignedOut} />`
     : refusal ? html`<h1>StratoSwarm</h1><${Failure} why=${refusal} />`
     : Page ? html`<${Guarded} key=${address} me=${me} needs=${NEEDS[first]} page=${Page} path=${path} query=${query} />`

@@ -6,7 +6,8 @@ import {
   versionOf,
 } from "./parts.js";
 import { History } from "./events.js";
-import { Graph } from "./graph.js";
+import { Graph, SpanChoice, SPANS } from "./graph.js";
+import { Icon } from "./icon.js";
 import { Selection } from "./selection.js";
 import { App } from "./work.js";
 
@@ -15,9 +16,6 @@ const GRAPHS = [
   ["cpu_permille", "CPU", percent, 100], ["memory_permille", "Memory", percent, 100], ["temperature_c", "Temperature", degrees, 10],
   ["disk_free", "Free disk", size, 100], ["network", "Network", (value) => (value === null ? "–" : `${size(value)}/s`), 100],
 ];
-
-// Each span with the history that it is a part of, and its length.
-const SPANS = { "1 hour": ["hour", 3600], "1 day": ["week", 86400], "7 days": ["week", 604800] };
 
 // States of replicas that run no more.
 const OVER = ["succeeded", "failed", "stopped", "lost"];
@@ -33,7 +31,7 @@ export function Node({ path: [ref] }) {
   const { hardware } = node.profile;
   const work = [...(workloads?.values() || [])].filter((one) => one.assignments.some((place) => place.node === node.name && !OVER.includes(place.state)));
   return html`
-    <h1>${node.name}</h1>
+    <p class="crumbs"><a href="#/nodes">Nodes</a><${Icon} name="chevron-right" /></p><h1>${node.name}</h1>
     <p><${State} of=${mood(node)} /> <span class="quiet">${ago(node.since_ms, at)} · ${node.reason}</span></p>
     ${node.next_step && html`<div class="panel"><${Advice} text=${node.next_step} /></div>`}
     ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} />`}
@@ -64,7 +62,7 @@ function Actions({ node, isAdmin }) {
   const path = `/v1/nodes/${node.node_uid}`;
   const isActive = node.availability === "active";
   const be = (availability) => () => change("POST", `${path}/availability`, { availability });
-  const remove = async () => { if (await change("DELETE", path)) location.hash = "#/"; };
+  const remove = async () => { if (await change("DELETE", path)) location.hash = "#/nodes"; };
   return html`<div class="tools">
       <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? "Place no new workloads here; current ones keep running" : ""}>
         ${isActive ? "Cordon" : "Uncordon"}</button>
@@ -81,13 +79,12 @@ function Measured({ uid }) {
   const [span, setSpan] = useState("1 hour");
   const [source, seconds] = SPANS[span];
   const [history, failure] = useAnswer(`/v1/nodes/${uid}/history?span=${source}`);
-  const choose = (name) => html`<button type="button" aria-pressed=${span === name} onClick=${() => setSpan(name)}>${name}</button>`;
   const first = history ? Math.max(0, history.network.length - Math.ceil(seconds * 1000 / history.step_ms)) : 0;
   const known = history ? GRAPHS.filter(([name]) => history[name].slice(first).some((value) => value !== null)) : [];
-  return html`<div class="heading"><h2>Metrics</h2> <div class="choice">${Object.keys(SPANS).map(choose)}</div></div>
+  return html`<div class="heading"><h2>Metrics</h2> <${SpanChoice} span=${span} choose=${setSpan} /></div>
     <${Failure} why=${failure} />
     ${history && html`<div class="graphs">${known.map(([name, title, format, least]) => html`<${Graph} key=${name} title=${title}
-        from=${history.from_ms + first * history.step_ms} step=${history.step_ms} values=${history[name].slice(first)}
+        from=${history.from_ms + first * history.step_ms} step=${history.step_ms} series=${[{ values: history[name].slice(first) }]}
         format=${format} least=${least} />`)}</div>
       ${known.length === 0 && html`<p>No data yet. A value is recorded every ${duration(history.step_ms / 1000)}.</p>`}`}`;
 }

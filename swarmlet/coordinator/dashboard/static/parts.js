@@ -1,33 +1,37 @@
 // Small parts that all pages share.
 import { createContext, html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, now, useLink, useTopic } from "./wire.js";
+import { Icon } from "./icon.js";
 import { line } from "./shell.js";
 
-// Symbols stand beside colours, for whoever does not tell the colours apart.
+// Each state has a colour and a shape, for people who cannot tell the colours apart.
+const [DASHED, DOT, CHECK, CROSS, ALERT, UNKNOWN, RING] = [
+  "circle-dashed", "circle-dot", "circle-check", "circle-x", "circle-alert", "circle-question-mark", "circle",
+];
 const LOOKS = {
   // nodes
-  joined: ["busy", "◌"], ready: ["good", "●"], suspect: ["warn", "?"], down: ["bad", "✕"], left: ["calm", "○"], revoked: ["calm", "⊘"],
-  cordoned: ["calm", "◐"], draining: ["calm", "⇥"],
+  joined: ["busy", DASHED], ready: ["good", DOT], suspect: ["warn", UNKNOWN], down: ["bad", CROSS], left: ["calm", RING], revoked: ["calm", "circle-slash"],
+  cordoned: ["calm", "circle-pause"], draining: ["calm", "circle-arrow-right"],
   // workloads and their replicas
-  pending: ["warn", "…"], assigned: ["busy", "◌"], preparing: ["busy", "◌"], starting: ["busy", "◌"], scheduled: ["calm", "◷"],
-  running: ["good", "●"], stopping: ["calm", "◌"], succeeded: ["good", "✓"], failed: ["bad", "✕"], stopped: ["calm", "■"], lost: ["bad", "?"],
-  restarting: ["bad", "↻"], unhealthy: ["bad", "!"], unreachable: ["bad", "!"], failing: ["bad", "!"],
+  pending: ["warn", "clock"], assigned: ["busy", DASHED], preparing: ["busy", DASHED], starting: ["busy", "loader-circle"], scheduled: ["calm", "clock"],
+  running: ["good", DOT], stopping: ["calm", DASHED], succeeded: ["good", CHECK], failed: ["bad", CROSS], stopped: ["calm", "circle-stop"], lost: ["bad", UNKNOWN],
+  restarting: ["bad", "rotate-cw"], unhealthy: ["bad", ALERT], unreachable: ["bad", ALERT], failing: ["bad", ALERT],
   // coordinators
-  leads: ["good", "●"], votes: ["good", "○"], follows: ["calm", "○"], "only-votes": ["good", "○"], waits: ["calm", "○"], silent: ["bad", "✕"],
+  leads: ["good", DOT], votes: ["good", RING], follows: ["calm", RING], "only-votes": ["good", RING], waits: ["calm", RING], silent: ["bad", CROSS],
   // what the page says of them itself
-  ailing: ["warn", "!"], updating: ["busy", "↻"], idle: ["calm", "○"],
+  ailing: ["warn", "triangle-alert"], updating: ["busy", "rotate-cw"], idle: ["calm", RING], "partly-stopped": ["warn", "circle-pause"], unknown: ["calm", UNKNOWN],
 };
 
 const STATE_NAMES = {
   suspect: "not responding", ailing: "degraded", leads: "leader", votes: "voter", follows: "follower", "only-votes": "voter only", waits: "waiting",
-  silent: "not responding",
+  silent: "not responding", "partly-stopped": "partly stopped",
 };
 
 /** Returns what the page calls a state. */
 export const stateName = (state) => STATE_NAMES[state] || state;
 
-/** Returns the tone and symbol of a state. */
-export const look = (state) => LOOKS[state] || ["calm", "○"]; // of a newer coordinator
+/** Returns the tone and icon of a state. */
+export const look = (state) => LOOKS[state] || ["calm", RING]; // of a newer coordinator
 
 /** Returns how a node is to be looked at: its state, or that something is to be done although it is ready. */
 export function mood(node) {
@@ -36,9 +40,21 @@ export function mood(node) {
   return node.next_step ? "ailing" : "ready";
 }
 
-export function State({ of, words = stateName(of) }) {
-  const [tone, symbol] = look(of);
-  return html`<span class="state ${tone}"><span aria-hidden="true">${symbol}</span> ${words}</span>`;
+/** A state as a coloured label; with `isPlain` it has no icon. */
+export function State({ of, words = stateName(of), isPlain }) {
+  const [tone, icon] = look(of);
+  return html`<span class="state ${tone}">${!isPlain && html`<${Icon} name=${icon} />`}${words}</span>`;
+}
+
+/** Stands in place of an empty list, and says what it is for. */
+export const Empty = ({ icon, title, children }) => html`<div class="panel empty"><span class="badge calm"><${Icon} name=${icon} /></span>
+  <strong>${title}</strong><p class="quiet">${children}</p></div>`;
+
+/** Lets the browser save a file. */
+export function saveAs(name, blob) {
+  const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(blob), download: name });
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60000);
 }
 
 /** A button that copies a text; `of` says which, for whoever does not see what stands beside it. */
@@ -96,6 +112,22 @@ export function useChange() {
   return [change, failure];
 }
 
+/**
+ * Returns what runs some requests as one task, what it says while it is busy, and why the last task failed.
+ * @returns {Task}
+ */
+export function useTask() {
+  const [state, setState] = useState({});
+  const isBusy = useRef(false);
+  const run = async (busy, act) => {
+    if (isBusy.current) return;
+    isBusy.current = true;
+    setState({ busy });
+    try { await act(); setState({}); } catch (failure) { setState({ failure }); } finally { isBusy.current = false; }
+  };
+  return { ...state, run };
+}
+
 // Each role may do what those before it may.
 const ROLES = ["scraper", "viewer", "operator", "admin"];
 
@@ -124,10 +156,10 @@ export function NoExec() {
 }
 
 /** Asks before something is done that cannot be taken back. */
-export function Sure({ text, yes, act, close }) {
+export function Sure({ text, yes, act, close, children }) {
   const panel = useRef(null);
   useEffect(() => { panel.current.focus(); }, []); // it may stand far from its button
-  return html`<div class="panel" tabindex="-1" ref=${panel}><p>${text}</p><div class="tools">
+  return html`<div class="panel confirm" tabindex="-1" ref=${panel}><p>${text}</p>${children}<div class="tools">
     <button type="button" class="danger" onClick=${() => { close(); act(); }}>${yes}</button>
     <button type="button" onClick=${close}>Cancel</button></div></div>`;
 }
@@ -144,7 +176,10 @@ export function useRemoval(again) {
 
 const REFRESH_MS = 10000;
 
-/** Asks for something that no topic tells, again and again; returns it, why it was refused, and what asks at once. */
+/**
+ * Asks for something that no topic tells, again and again; returns it, why it was refused, and what asks at once.
+ * @returns {[any, Refused | null, () => void]}
+ */
 export function useAnswer(path) {
   const [seen, setSeen] = useState({ answer: null, failure: null });
   const load = useRef(null);
@@ -236,20 +271,25 @@ export function Bar({ permille, warns }) {
     <rect class=${tone} width=${permille || 0} height="1" /></svg>`;
 }
 
-/** The links to the parts of a page, each a word of the address and a title; the first has no word. */
-export const Tabs = ({ page, name, current, of }) => html`<nav class="choice" aria-label=${name}>${of.map(([word, title]) => html`
-  <a href="#/${page}${word && `/${word}`}" aria-current=${(current || "") === word ? "page" : undefined}>${title}</a>`)}</nav>`;
+/** The links to the parts of a page, each a word of the address, a title and perhaps an icon. */
+export const Tabs = ({ page, name, current, of }) => html`<nav class="tabs" aria-label=${name}>${of.map(([word, title, icon]) => html`
+  <a href="#/${[page, word].filter(Boolean).join("/")}" aria-current=${(current || "") === word ? "page" : undefined}>
+    ${icon && html`<${Icon} name=${icon} />`}${title}</a>`)}</nav>`;
 
-/** A table with a title for each column; on a narrow screen each row stands for itself. Its rows are made of `cell`. */
-export function Table({ name, columns, children }) {
-  return html`<div class="wide" tabindex="0" role="region" aria-label=${name}><table class="list">
+/** A table with a title for each column; on a narrow screen each row stands for itself. Its rows are made of `cell`.
+ * With `isFixed` its columns have the same widths as those of the tables beside it. */
+export function Table({ name, columns, isFixed, children }) {
+  return html`<div class="wide" tabindex="0" role="region" aria-label=${name}><table class="list ${isFixed ? "fixed" : ""}">
     <thead><tr>${columns.map((title) => html`<th scope="col">${title === "Action" ? html`<span class="unseen">${title}</span>` : title}</th>`)}</tr></thead><tbody>${children}</tbody></table></div>`;
 }
 
 /** One value in a row of a table; `kind` is text for one that may be long. */
 export const cell = (column, value, kind = "") => html`<td class=${kind} data-name=${column}>${value}</td>`;
 
-/** Returns the beginning of a long list, and a button that shows as many again: what is drawn costs time at each change. */
+/**
+ * Returns the beginning of a long list, and a button that shows as many again: what is drawn costs time at each change.
+ * @returns {[any[], unknown]}
+ */
 export function useSome(list, step) {
   const [most, setMost] = useState(step);
   const left = list.length - most;

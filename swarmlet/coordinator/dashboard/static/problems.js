@@ -1,5 +1,6 @@
 // Problems, one row for each cause and the worst first; those that were put away are folded.
 import { html, useState } from "./vendor/preact.js";
+import { Icon } from "./icon.js";
 import { Advice, ago, Failure, inOrder, useChange, useClock, useMay, userOf, useSome } from "./parts.js";
 
 const SHOWN = 10;
@@ -35,7 +36,7 @@ function Problem({ of: one, at, isOwn }) {
   const age = one.since_ms && (EVENTS.includes(one.kind) ? `${ago(one.since_ms, at)} ago` : `for ${ago(one.since_ms, at)}`);
   return html`<li class="problem ${isOpen ? "" : "folded"}">
     <span class=${who ? "calm" : one.is_critical ? "bad" : "warn"} role="img" aria-label=${one.is_critical ? "critical" : "warning"}>
-      ${one.is_critical ? "✕" : "!"}</span>
+      <${Icon} name=${one.is_critical ? "circle-x" : "triangle-alert"} /></span>
     <div><p>${leads ? html`<a href=${target}><strong>${one.summary}</strong></a>` : html`<strong>${one.summary}</strong>`}
         ${age && html` <time class="quiet" title=${new Date(one.since_ms).toLocaleString()}>${age}</time>`}</p>
       <div class="rest">
@@ -49,7 +50,7 @@ function Problem({ of: one, at, isOwn }) {
     <div class="tools rest">
       ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "Logs"}</a>`}
       ${may("admin") && one.recoverable?.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
-      ${nodes.length > 1 && html`<a class="button" href="#/?find=problem:${one.problem_id}">Show nodes</a>`}
+      ${nodes.length > 1 && html`<a class="button" href="#/nodes?find=problem:${one.problem_id}">Show nodes</a>`}
       ${may("operator", true) && html`<button type="button" onClick=${toggle}
         aria-label="${who ? "Show again" : "Dismiss"}: ${one.summary}">${who ? "Show again" : "Dismiss"}</button>`}</div></li>`;
 }

@@ -10,9 +10,9 @@ const FIRST_PORT = 8081;
 const NOT_STARTED = "Nothing was started";
 
 export function Run({ path: [which], query }) {
-  return html`<h1>${query.edit ? "Edit an app" : "Run an app"}</h1>
-    <${Tabs} page="run" name="Run an app" current=${which} of=${[["", "An image or a command"], ["file", "A Compose file"]]} />
-    <${which === "file" ? Deploy : Form} query=${query} />`;
+  return html`<h1>${query.edit ? "Edit a workload" : "Deploy an app"}</h1>
+    ${!query.edit && html`<${Tabs} page="run" name="Deploy an app" current=${which} of=${[["file", "Compose file", "file-code"], ["", "Image or command", "box"]]} />`}
+    <${which === "file" ? Deploy : Form} key=${query.edit} query=${query} />`;
 }
 
 function Form() {

@@ -1,6 +1,7 @@
 // What the cluster keeps for its apps: volumes with their moves and backups, pushed images, and secrets.
 import { html, useState } from "./vendor/preact.js";
-import { ago, cell, Command, counted, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
+import { ago, cell, Command, counted, Empty, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
+import { LastBackup } from "./app_overview.js";
 import { Backups } from "./backups.js";
 import { NoFolder, placesOf, useTakers, useTransfers } from "./transfers.js";
 import { packed } from "./credentials.js";
@@ -30,7 +31,7 @@ function Volumes() {
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />
     ${transfers}
-    ${owners.size === 0 && html`<p class="quiet">No app has a volume yet</p>`}
+    ${owners.size === 0 && html`<${Empty} icon="hard-drive" title="No app has a volume yet">Volumes keep an app's data across updates and restarts.<//>`}
     ${shown.map(([name, list]) => html`<${Owner} key=${name} name=${name} list=${list} silent=${found.silent}
       again=${() => { again(); askTransfers(); }} />`)}${more}`;
 }
@@ -51,13 +52,13 @@ function Owner({ name, list, silent, again }) {
   return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
       <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
     ${open && html`<${Form} name=${name} list=${list} begun=${() => { setOpen(""); again(); }} />`}${question}
-    <${Table} name="Volumes of ${name}" columns=${["Volume", "Service", "Node", "Size", "Last used", "Last backup", "Action"]}>
+    <${Table} isFixed name="Volumes of ${name}" columns=${["Volume", "Service", "Node", "Size", "Last used", "Last backup", "Action"]}>
       ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.name}</th>
         ${cell("Service", `${one.service || one.workload}${one.replica ? `, replica ${one.replica}` : ""}`)}
         ${cell("Node", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
         ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
-        ${cell("Last backup", one.leftover ? "not needed (old copy)" : one.backed_up_ms ? `${ago(one.backed_up_ms, at)} ago${one.verified ? ", verified" : one.backup_removed ? ", on a removed node" : ""}` : html`<span class="warn">never</span>`)}
+        ${cell("Last backup", html`<${LastBackup} of=${one} />`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;
 }
 

@@ -1,16 +1,21 @@
 // The backups, restores and moves that the coordinator carries out, and the choices that their forms share.
 import { html, useEffect } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
+import { Icon } from "./icon.js";
 import { Advice, Failure, inOrder, size, useAnswer, useChange, useMay } from "./parts.js";
 
 const TRANSFER_MS = 1000;
 const REFUSED = "SWL-608";
 const DAMAGED = "SWL-573";
 
-/** Returns the last transfers as rows, what asks for them at once, and their list; `ended` is called when none is under way any more. */
-export function useTransfers(ended) {
+/**
+ * Returns the last transfers as rows, what asks for them at once, and their list; `ended` is called when none is under way any more.
+ * With `ids`, only those transfers count.
+ * @returns {[unknown, () => void, any[]]}
+ */
+export function useTransfers(ended, ids) {
   const [transfers, , again] = useAnswer("/v1/transfers");
-  const items = transfers?.items || [];
+  const items = (transfers?.items || []).filter((one) => !ids || ids.includes(one.id));
   const isBusy = items.some((one) => !one.ended);
   useEffect(() => {
     const id = isBusy && setInterval(again, TRANSFER_MS);
@@ -25,7 +30,7 @@ export function Transfer({ of: one, again }) {
   const [change, failure] = useChange();
   const isAdmin = useMay()("admin");
   const cancel = async () => await change("DELETE", `/v1/transfers/${one.id}`, {}) && again();
-  return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"} aria-hidden="true">${one.code ? "✕" : one.ended ? "✓" : "◌"}</span>
+  return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"}><${Icon} name=${one.code ? "circle-x" : one.ended ? "circle-check" : "loader-circle"} /></span>
     ${" "}<strong>${one.name}</strong>${one.code && " failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
     ${one.size > 0 && html` <progress aria-label=${one.name} value=${one.done} max=${one.size} /> <span aria-hidden="true">${size(one.done)} of ${size(one.size)}</span>`}
     ${one.can_cancel && isAdmin && html` <button type="button" aria-label="Cancel ${one.name}" onClick=${cancel}>Cancel</button>`}
@@ -38,7 +43,10 @@ const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose 
 /** A form has a choice where the command has `--to`. */
 const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another node, such as $1"));
 
-/** Returns a title and a request for each node of each folder; folders that are named for backups come first. */
+/**
+ * Returns a title and a request for each node of each folder; folders that are named for backups come first.
+ * @returns {[string, { folder: string, node: string }][]}
+ */
 export const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b.name) - /backup/.test(a.name))
   .flatMap(({ name: folder, nodes }) => nodes.map((node) => [`${folder} on ${node}`, { folder, node }]));
 

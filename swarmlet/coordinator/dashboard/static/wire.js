@@ -12,7 +12,7 @@ const SESSION = `stratoswarm${FOLDER}`;
 // What names a row of each topic.
 const KEYS = {
   cluster: "cluster_id", nodes: "node_uid", "node-states": "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
-  events: "sequence", pairings: "pairing_id", problems: "problem_id",
+  events: "sequence", pairings: "pairing_id", problems: "problem_id", apps: "key", app: "key",
 };
 // Topics whose last rows are kept for a time without news.
 const MOST_KEPT = 30;
@@ -25,6 +25,7 @@ const HIDDEN_MS = 5 * 60 * 1000;
 
 /** What the coordinator refused, in its own words. */
 export class Refusal extends Error {
+  /** @param {Partial<Refused>} told */
   constructor({ code, what, unchanged, next }) {
     super(what);
     Object.assign(this, { code, what, unchanged, next });
@@ -67,6 +68,15 @@ function begun() {
 }
 const token = () => begun().session || "";
 
+export const hasSession = () => Boolean(token());
+
+/** Forgets the session in all tabs of this browser. */
+export function signOut() {
+  localStorage.removeItem(SESSION);
+  sessionStorage.removeItem(SESSION);
+  location.reload();
+}
+
 /** Returns whether the server of the page makes join tokens: only one on the user's own machine may know them. */
 export const invites = () => Boolean(begun().invites);
 
@@ -101,6 +111,9 @@ export async function askText(path) {
   if (failure) throw new Refusal(JSON.parse(failure).error);
   return text;
 }
+
+/** Returns an answer as a file. */
+export const askFile = async (path) => (await answerTo("GET", path, undefined, token())).blob();
 
 /** Posts a request, and yields the lines of JSON of its answer; throws the Refusal that may stand behind a mark at its end. */
 export async function* askLines(path, body) {
@@ -228,6 +241,9 @@ export function useLink() {
   return link;
 }
 
+/** Returns whether what the page shows is current. */
+export const useIsLive = () => useLink() === "open";
+
 const kept = new Map(); // by topic and reference, the oldest first
 
 /** Returns whether any topic was heard since the page was loaded. */
@@ -236,6 +252,7 @@ export const hasRows = () => kept.size > 0;
 /**
  * Returns the rows of a topic by what names them, as they change; `rows` is null until they are there, and without a topic.
  * While there is no news they are those that any page got last.
+ * @returns {{ rows: Map<string, any> | null, failure: Refused | null }}
  */
 export function useTopic(topic, ref = "") {
   const [seen, setSeen] = useState({ rows: null, failure: null });

@@ -1,6 +1,7 @@
 // What several pages show of a workload: its state, and its links.
 import { html } from "./vendor/preact.js";
 import { isRelayed } from "./wire.js";
+import { Icon } from "./icon.js";
 import { inOrder, State, withLocalTimes } from "./parts.js";
 
 const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
@@ -43,7 +44,7 @@ export function Links({ of: one, most }) {
   const short = (address) => address.replace(/^\w+:\/\//, "");
   return (most ? addresses.filter(isWeb).slice(0, most) : addresses).map((address) => (isWeb(address)
     ? html`<a class="button open" href=${address} target="_blank" rel="noopener noreferrer" title=${address}
-        aria-label="Open ${one.name} at ${short(address)}">Open${!most && ` ${short(address)}`} <span aria-hidden="true">↗</span></a>`
+        aria-label="Open ${one.name} at ${short(address)}">${most ? "Open" : short(address)}<${Icon} name="external-link" /></a>`
     : html`<code>${short(address)}</code>`));
 }
 

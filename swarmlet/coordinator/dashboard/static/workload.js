@@ -1,14 +1,17 @@
 // One workload: its replicas, what all of them write, why each is where it is, and what can be done with it.
-import { html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
+import { html, useContext, useState } from "./vendor/preact.js";
 import { isRelayed, useTopic } from "./wire.js";
 import {
-  Advice, ago, cell, Facts, Failure, few, Loading, Me, NoExec, percent, size, State, Sure, Table, useAnswer, useChange, useClock, useMay, useSome,
+  Advice, ago, cell, Facts, Failure, few, Loading, Me, NoExec, percent, size, State, Sure, Table, useChange, useClock, useMay, useSome,
   withLocalTimes,
 } from "./parts.js";
+import { Usage } from "./app_overview.js";
 import { asked } from "./asked.js";
 import { History } from "./events.js";
+import { Icon } from "./icon.js";
 import { FailedOutput, Logs } from "./logs.js";
 import { Problems } from "./problems.js";
+import { useUsage } from "./usage.js";
 import { Versions } from "./versions.js";
 import { Why } from "./why.js";
 import { Links, modeOf, WorkState } from "./work.js";
@@ -39,7 +42,10 @@ export function Workload({ path: [ref] }) {
   const isOver = FINISHED.includes(one.state);
   const hasFailed = one.update?.failed && problems.some(({ kind, dismissed_by: who }) => kind === "update-failed" && !who);
   // Each part that comes and goes has an element of its own: Preact may lose the order of loose ones.
-  return html`<div class="heading"><h1>${one.spec.app && !one.name.includes("/") && html`<span class="quiet">${one.spec.app} / </span>`}${one.name}</h1>
+  const app = one.spec.app || (modeOf(one) !== "batch" && one.workload_id);
+  return html`<p class="crumbs"><a href="#/apps">Apps</a><${Icon} name="chevron-right" />
+      ${app && html`<a href="#/apps/${encodeURIComponent(app)}">${one.spec.app || one.name}</a><${Icon} name="chevron-right" />`}</p>
+    <div class="heading"><h1>${one.name}</h1>
       <div class="tools"><${Links} of=${one} /></div></div>
     <p><${WorkState} of=${one} /> <span class="quiet">${ago(one.since_ms, at)} ·</span> ${summary(one)}</p>
     <div><${Problems} list=${problems} isOwn /></div>
@@ -48,10 +54,11 @@ export function Workload({ path: [ref] }) {
       ${one.update && one.update.phase !== "settled" && html`<${Update} of=${one} isOperator=${isOperator} />`}</div>
     <div>${isOperator && html`<${isOver ? Again : Actions} of=${one} />`}</div>
     <div>${waits && why}</div>
-    <div>${hasFailed && html`<${FailedOutput} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
+    <div>${hasFailed && html`<h2>Failed update</h2><${FailedOutput} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
     <div>${one.assignments.length > 0 && html`<h2>Logs</h2>
-      <div><${Logs} key=${one.workload_id} id=${one.workload_id} name=${one.name} replicas=${one.wanted} devices=${devices} /></div>
+      <div><${Logs} key=${one.workload_id} name=${one.name} sources=${[{ id: one.workload_id, replicas: one.wanted, devices }]} /></div>
       <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} hasShell=${isOperator} /></div>`}</div>
+    <div>${modeOf(one) !== "batch" && html`<${Usage} of=${[one]} />`}</div>
     <div><${Versions} of=${one} mayChange=${isOperator && !isOver} /></div>
     <div>${may("viewer", true) && html`<${History} key=${one.workload_id} id=${one.workload_id} />`}</div>
     <div>${!waits && why}</div>
@@ -102,7 +109,7 @@ function Actions({ of: one }) {
         <button disabled=${replicas === null || Number(replicas) === one.wanted}>Scale</button>`}
       ${one.spec.mode === "cron" ? html`<button type="button" onClick=${() => change("POST", `${path}/trigger`, {})}>Run now</button>`
     : html`<button type="button" onClick=${() => change("POST", `${path}/restart`, {})}>Restart</button>`}
-      <a class="button" href="#/run/file?edit=${one.workload_id}">Edit</a>
+      <a class="button" href=${one.spec.app ? `#/apps/${encodeURIComponent(one.spec.app)}/file` : `#/run/file?edit=${one.workload_id}`}>Edit</a>
       ${one.running > 0 && html`<a class="button" href="#/shell/${one.workload_id}">Shell</a>${isRelayed() && toggle("Port forward")}`}
       ${toggle("Stop", "danger")}</form>
     ${asking === "Port forward" && html`<${Forward} of=${one} />`}
@@ -138,28 +145,8 @@ function Forward({ of: one }) {
     <p>Forward an unpublished port to the machine that runs <code>stratoswarm ui</code>, until that command exits.</p>
     <div class="tools"><label>Port of the service <input name="port" type="number" min="1" max="65535" required=${one.spec.kind === "container"}
         defaultValue=${one.spec.port || one.spec.ports?.[0]?.port || ""} onInput=${() => setUrl("")} /></label></div>
-    ${url ? html`<a class="button open" href=${url} target="_blank" rel="noopener noreferrer">Open ${url.slice("http://".length)} <span aria-hidden="true">↗</span></a>`
+    ${url ? html`<a class="button open" href=${url} target="_blank" rel="noopener noreferrer">Open ${url.slice("http://".length)}<${Icon} name="external-link" /></a>`
     : html`<button class="primary">Forward port</button>`}<${Failure} why=${failure} /></form>`;
-}
-
-/** Returns the usage of a workload's replicas by their ids; the share of a core needs two measurements. */
-function useUsage(id) {
-  const [answer, , again] = useAnswer(id && `/v1/workloads/${id}/usage`);
-  useEffect(() => {
-    const second = id && setTimeout(again, 2000);
-    return () => clearTimeout(second);
-  }, [id]);
-  const last = useRef({ usage: new Map() });
-  if (!id) return new Map();
-  if (answer && answer !== last.current.answer) {
-    const withShare = (one) => {
-      const before = last.current.usage.get(one.assignment_id);
-      const isLater = before && one.at_s > before.at_s && one.cpu_s >= before.cpu_s;
-      return [one.assignment_id, { ...one, permille: isLater ? 1000 * (one.cpu_s - before.cpu_s) / (one.at_s - before.at_s) : null }];
-    };
-    last.current = { answer, usage: new Map(answer.items.map(withShare)) };
-  }
-  return last.current.usage;
 }
 
 const memoryOf = ({ memory_mb: used, memory_limit_mb: most }) => [used, most].filter(Boolean).map((mb) => size(mb * 1e6)).join(" of ");

@@ -2,6 +2,7 @@
 import { html, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
 import { ago, cell, counted, Failure, few, Loading, Sure, Table, useClock, useMay, useSome, withLocalTimes } from "./parts.js";
+import { AppsHeading } from "./apps.js";
 import { useEach, useTicks } from "./each.js";
 import { Find, found } from "./search.js";
 import { line } from "./shell.js";
@@ -25,12 +26,12 @@ export function Workloads({ query }) {
   };
   const every = [...rows.values(), ...finished.filter((one) => !rows.has(one.workload_id))];
   const list = found(every, query.find, describe).sort(worstFirst);
-  return html`<div class="heading"><h1>Apps</h1>${may("operator") && html`<a class="button primary" href="#/run">Run an app</a>`}</div>
+  return html`<${AppsHeading} current="workloads" />
     <div class="tools filters"><${Find} value=${query.find} example="shop nginx down" />
       <button type="button" onClick=${showFinished}>Show finished</button></div>
     <${Failure} why=${refused} />
     ${list.length > 0 ? html`<${List} of=${list} mayTick=${may("operator")} />`
-    : html`<p class="quiet">${every.length ? "No app matches your search" : "No apps yet"}</p>`}`;
+    : html`<p class="quiet">${every.length ? "No workload matches your search" : "No services or tasks are running"}</p>`}`;
 }
 
 function List({ of: list, mayTick }) {
@@ -41,7 +42,7 @@ function List({ of: list, mayTick }) {
   return html`${mayTick && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === list.length}
       onChange=${(event) => tick(list.map((one) => one.workload_id), event.target.checked)} /> All ${list.length}</label>
       ${chosen.length > 0 && html`<${Ticked} of=${chosen} />`}</div>`}
-    <${Table} name="Apps" columns=${["Name", "Status", "Replicas", "Since", "Image or command", "Reason", "Address"]}>
+    <${Table} name="Workloads" columns=${["Name", "Status", "Replicas", "Since", "Image or command", "Reason", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
         <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Select ${one.name}" checked=${ticked.has(one.workload_id)}
           onChange=${(event) => tick([one.workload_id], event.target.checked)} /> `}<a href="#/workloads/${one.workload_id}">${wholeName(one)}</a></th>
@@ -51,12 +52,12 @@ function List({ of: list, mayTick }) {
 }
 
 function Ticked({ of: list }) {
-  const [each, status, failure] = useEach(list, "app", (one) => `/v1/workloads/${one.workload_id}`);
+  const [each, status, failure] = useEach(list, "workload", (one) => `/v1/workloads/${one.workload_id}`);
   const [isAsking, setAsking] = useState(false);
-  return html`<div><div class="tools"><strong>${counted(list.length, "app")}</strong>
+  return html`<div><div class="tools"><strong>${counted(list.length, "workload")}</strong>
       <button type="button" onClick=${() => each("POST", "restart", {})}>Restart</button>
       <button type="button" class="danger" aria-expanded=${isAsking} onClick=${() => setAsking(!isAsking)}>Stop ...</button>${status}</div>
-    ${isAsking && html`<${Sure} text="All replicas of ${few(list.map((one) => one.name), 8)} will stop." yes="Stop ${counted(list.length, "app")}"
+    ${isAsking && html`<${Sure} text="All replicas of ${few(list.map((one) => one.name), 8)} will stop." yes="Stop ${counted(list.length, "workload")}"
       act=${() => each("POST", "stop", {})} close=${() => setAsking(false)} />`}<${Failure} why=${failure} /></div>`;
 }
 

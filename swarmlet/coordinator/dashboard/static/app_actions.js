@@ -1,0 +1,111 @@
+// @ts-check
+// Start, Restart, Stop and Remove for a whole app, by the operations that the commands of these names call.
+import { html, useState } from "./vendor/preact.js";
+import { ask, Refusal } from "./wire.js";
+import { counted, Failure, few, size, Sure, useAnswer, useMay, useTask } from "./parts.js";
+import { nodesOf } from "./apps.js";
+import { Icon } from "./icon.js";
+import { modeOf } from "./work.js";
+
+const ENDED = ["succeeded", "failed", "stopped"];
+const POLL_MS = 500;
+// How long a workload may take to stop, beyond its grace period.
+const SLACK_S = 60;
+const part = encodeURIComponent;
+
+/** @param {Workload} one */
+const pathOf = (one) => `/v1/workloads/${one.workload_id}`;
+/** @param {Workload} one */
+const isActive = (one) => !ENDED.includes(one.state) && one.state !== "stopping";
+/** @param {Workload} one */
+const isService = (one) => !["batch", "cron"].includes(modeOf(one));
+
+/** @param {App} app @param {Volume[]} volumes */
+export const volumesOf = (app, volumes) => volumes.filter((one) => (app.single ? !one.app && one.workload === app.name : one.app === app.name));
+
+/** @param {App} app */
+async function restart(app) {
+  for (const one of app.workloads.filter(isActive).filter(isService)) {
+    // A service may have restarted together with one that it depends on.
+    if ((await ask("GET", pathOf(one))).version === one.version) await ask("POST", `${pathOf(one)}/restart`, {});
+  }
+}
+
+/** Removes the stored Kubernetes objects of an app, which could start its workloads again. @param {App} app @param {boolean} mayRemove */
+async function removeObjects(app, mayRemove) {
+  if (mayRemove && app.workloads.some((one) => one.spec.pod)) await ask("DELETE", `/v1/namespaces/${part(app.name)}/objects`, {});
+}
+
+/** @param {App} app @param {boolean} isUnrestricted */
+async function stop(app, isUnrestricted) {
+  for (const one of app.workloads.filter(isActive).reverse()) await ask("POST", `${pathOf(one)}/stop`, {});
+  await removeObjects(app, isUnrestricted);
+}
+
+/** @param {Workload} one */
+async function untilStopped(one) {
+  const deadline = Date.now() + 1000 * (one.spec.stop_grace_s + SLACK_S);
+  while (nodesOf([await ask("GET", pathOf(one))]).length) {
+    if (Date.now() > deadline) throw refusal(`${one.name} has not stopped, so no data was deleted`, "delete its volumes under Storage later");
+    await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
+  }
+}
+
+/** @param {string} what @param {string} next */
+const refusal = (what, next) => new Refusal({ what, next });
+
+/** @param {App} app @param {boolean} isUnrestricted @param {boolean} withData */
+async function remove(app, isUnrestricted, withData) {
+  const { items, silent } = withData ? await ask("GET", "/v1/volumes") : { items: [], silent: {} };
+  const volumes = volumesOf(app, items);
+  // An old copy that stayed behind would become the app's data at its next deployment.
+  const offline = volumes.find((one) => Object.hasOwn(silent, one.node) && !one.lost)?.node;
+  if (offline) throw refusal(`${offline} has a volume of ${app.name} and is offline, so nothing was removed`, `start ${offline}, or remove that node first`);
+  await ask("DELETE", `/v1/applications/${part(app.name)}`, {});
+  await removeObjects(app, isUnrestricted);
+  for (const one of withData ? app.workloads : []) await untilStopped(one);
+  for (const one of volumes.sort((a, b) => Number(b.leftover) - Number(a.leftover) || a.used_ms - b.used_ms)) {
+    await ask("DELETE", `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`, {});
+  }
+}
+
+/** @param {{ app: App, removal: Task }} props */
+export function AppActions({ app, removal }) {
+  const [asking, setAsking] = useState("");
+  const task = useTask();
+  const isUnrestricted = useMay()("operator", true);
+  const close = () => setAsking("");
+  const canStart = app.workloads.some((one) => one.state === "stopped" || (one.state === "failed" && isService(one)));
+  const start = () => task.run("Starting ...", () => ask("POST", `/v1/applications/${part(app.name)}/start`, {}));
+  /** @param {boolean} withData */
+  const removeApp = (withData) => removal.run(`Removing ${app.name} ...`, async () => {
+    await remove(app, isUnrestricted, withData);
+    location.hash = "#/apps";
+  });
+  /** @param {string} title @param {string} icon */
+  const toggle = (title, icon, kind = "") => html`<button type="button" class=${kind} aria-expanded=${asking === title}
+    onClick=${() => setAsking(asking === title ? "" : title)}><${Icon} name=${icon} />${title}</button>`;
+  return html`<div class="tools actions"><span role="status" class="quiet">${task.busy}</span>
+      ${canStart && html`<button type="button" class="primary" onClick=${start}><${Icon} name="play" />Start</button>`}
+      ${app.workloads.filter(isActive).some(isService) && html`<button type="button"
+        onClick=${() => task.run("Restarting ...", () => restart(app))}><${Icon} name="rotate-cw" />Restart</button>`}
+      ${app.workloads.some(isActive) && toggle("Stop", "square")}${toggle("Remove", "trash-2", "danger")}</div>
+    <div class="whole">
+      ${asking === "Stop" && html`<${Sure} yes="Stop ${app.name}" close=${close} act=${() => task.run("Stopping ...", () => stop(app, isUnrestricted))}
+        text="All services of ${app.name} will stop. Its data is kept, and you can start it again." />`}
+      ${asking === "Remove" && html`<${Removal} app=${app} close=${close} act=${removeApp} mayDelete=${isUnrestricted} />`}
+      <${Failure} why=${task.failure || removal.failure} /></div>`;
+}
+
+/** @param {{ app: App, mayDelete: boolean, act: (withData: boolean) => void, close: () => void }} props */
+function Removal({ app, mayDelete, act, close }) {
+  const [found] = useAnswer(mayDelete && "/v1/volumes");
+  const [withData, setWithData] = useState(false);
+  const volumes = volumesOf(app, found?.items || []);
+  const total = size(volumes.reduce((sum, one) => sum + one.size, 0));
+  const names = few(volumes.map((one) => `${one.service || one.workload}/${one.name} on ${one.node}`), 5);
+  return html`<${Sure} yes=${withData ? `Remove ${app.name} and delete ${total}` : `Remove ${app.name}`} close=${close} act=${() => act(withData)}
+    text="${app.name} will be stopped and removed. Backups and host folders are kept.">
+    ${volumes.length > 0 && html`<p><label><input type="checkbox" checked=${withData} onChange=${() => setWithData(!withData)} />
+      Also permanently delete ${total} of data in ${counted(volumes.length, "volume")}: ${names}</label></p>`}<//>`;
+}

@@ -1,0 +1,123 @@
+// @ts-check
+// The backups of an app: its schedule, a backup right now, and the list with Restore and Download.
+import { html, useEffect, useState } from "./vendor/preact.js";
+import { ask, askFile, Refusal } from "./wire.js";
+import { cell, counted, Empty, Failure, few, Loading, Moment, saveAs, size, State, Table, useAnswer, useSome, useTask } from "./parts.js";
+import { volumesOf } from "./app_actions.js";
+import { Restore, timeOf } from "./backups.js";
+import { useFileChange } from "./file_change.js";
+import { Icon } from "./icon.js";
+import { NoFolder, placesOf, useTransfers } from "./transfers.js";
+
+const SHOWN = 30;
+const REFRESH_MS = 30000;
+/** @type {Record<string, string>} */
+const SCHEDULES = { "0 * * * *": "Every hour", "0 4 * * *": "Every night at 04:00", "0 4 * * 0": "Every Sunday at 04:00" };
+const part = encodeURIComponent;
+
+/** @typedef {{ folder: string, node: string }} Place */
+/** @typedef {Backup & { place: Place }} Found */
+
+/**
+ * Returns an app's backups in some folders, the newest first, and the folders that could not be read.
+ * @param {App} app @param {[string, Place][]} places @param {number} turn
+ */
+function useBackups(app, places, turn) {
+  const [seen, setSeen] = useState(/** @type {{ backups: Found[], unread: string[] } | null} */ (null));
+  useEffect(() => {
+    let isHere = true;
+    const load = async () => {
+      const lists = await Promise.all(places.map(([, place]) => ask("GET", `/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`).then(
+        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === app.name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null)));
+      const unread = places.filter((_, at) => !lists[at]).map(([title]) => title);
+      if (isHere) setSeen({ backups: lists.flat().filter(Boolean).sort((a, b) => b.made_ms - a.made_ms), unread });
+    };
+    load();
+    const timer = setInterval(() => document.hidden || load(), REFRESH_MS);
+    return () => { isHere = false; clearInterval(timer); };
+  }, [places.map(([title]) => title).join(), turn]);
+  return seen;
+}
+
+/** @param {Found} backup */
+async function download({ name, size: bytes, place }) {
+  const file = await askFile(`/v1/folders/${part(place.folder)}/backups/${part(name)}?node=${part(place.node)}`);
+  if (file.size !== bytes) throw new Refusal({ what: `The download of ${name} was incomplete`, unchanged: "No file was saved" });
+  saveAs(name, file);
+}
+
+/** @param {{ app: App }} props */
+export function AppBackups({ app }) {
+  const [folders, failure] = useAnswer("/v1/folders");
+  const [volumes, , askVolumes] = useAnswer("/v1/volumes");
+  const [turn, setTurn] = useState(0);
+  const [begun, setBegun] = useState(/** @type {string[]} */ ([]));
+  const [transfers, askTransfers] = useTransfers(() => { askVolumes(); setTurn((before) => before + 1); }, begun);
+  const [asked, setAsked] = useState(/** @type {Found | null} */ (null));
+  const task = useTask();
+  const seen = useBackups(app, placesOf(folders?.items || []), turn);
+  const [shown, more] = useSome(seen?.backups || [], SHOWN);
+  if (!folders || !volumes) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  const own = volumesOf(app, volumes.items);
+  /** @type {[string, Place][]} */
+  const places = placesOf(folders.items.filter((/** @type {{ read_only: boolean }} */ one) => !one.read_only));
+  const policy = app.workloads.map((one) => one.spec.backup).find((one) => one?.schedule);
+  /** @param {{ items: { id: string }[] }} answer */
+  const follow = ({ items }) => { setBegun((before) => [...before, ...items.map(({ id }) => id)]); askTransfers(); setTurn(turn + 1); };
+  /** @param {Place} place */
+  const backUp = (place) => task.run("Starting the backup ...", async () => follow(await ask("POST", `/v1/backups/${part(app.name)}`, place)));
+  /** @param {Found} one */
+  const row = (one) => html`<tr key="${one.place.node}/${one.place.folder}/${one.name}"><th scope="row">${timeOf(one)} <${Moment} ms=${one.made_ms} /></th>
+    ${cell("Status", html`<${State} of=${one.verified ? "succeeded" : "idle"} words=${one.verified ? "verified" : "stored"} />`)}
+    ${cell("Size", size(one.size))}${cell("Folder", `${one.place.folder} on ${one.place.node}`)}
+    <td class="actions"><button type="button" aria-label="Restore the backup of ${timeOf(one)}" onClick=${() => setAsked(one)}><${Icon} name="undo-2" />Restore</button>
+      <button type="button" aria-label="Download the backup of ${timeOf(one)}"
+        onClick=${() => task.run(`Downloading ${size(one.size)} ...`, () => download(one))}><${Icon} name="download" />Download</button></td></tr>`;
+  return html`<div>${own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up. Host folders are not part of backups.</p>`}
+      ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} />`
+    : html`<div class="panel notice"><${NoFolder} /></div>`)}</div>
+    <div class="heading"><h2>Backups</h2><span role="status" class="quiet">${task.busy}</span></div>
+    <div><${Failure} why=${task.failure} /></div>${transfers}
+    <div>${asked && html`<${Restore} key=${asked.name} backup=${{ ...asked, path: `/v1/backups/${part(asked.name)}/restore` }} present=${own}
+      begun=${follow} close=${() => setAsked(null)} />`}</div>
+    <div>${seen && seen.unread.length > 0 && html`<p class="warn">This list may be incomplete, because ${few(seen.unread, 3)} cannot be read now.</p>`}
+      ${shown.length ? html`<${Table} name="Backups" columns=${["Created", "Status", "Size", "Folder", "Action"]}>${shown.map(row)}<//>${more}
+        <p class="quiet">Backups are not encrypted, and contain any passwords in the app's environment.</p>`
+    : seen && html`<${Empty} icon="archive" title="No backups yet">A backup has the app's volumes and its settings, and can be restored on any node.<//>`}</div>`;
+}
+
+/** @param {{ app: App, policy?: BackupPolicy, places: [string, Place][], volumes: Volume[], backUp: (place: Place) => void }} props */
+function Schedule({ app, policy, places, volumes, backUp }) {
+  const [change, confirmation] = useFileChange(app);
+  const homes = new Set(volumes.filter((one) => !one.leftover).map((one) => one.node));
+  const usual = places.find(([, place]) => (policy ? place.folder === policy.folder && [place.node, undefined].includes(policy.node) : !homes.has(place.node)));
+  const [title, setTitle] = useState((usual || places[0])[0]);
+  const [schedule, setSchedule] = useState(policy?.schedule || "0 4 * * *");
+  const [isCustom, setCustom] = useState(!Object.hasOwn(SCHEDULES, schedule));
+  const [, place] = places.find(([one]) => one === title) || places[0];
+  const timezone = policy ? policy.timezone || "UTC" : Intl.DateTimeFormat().resolvedOptions().timeZone;
+  /** @param {SubmitEvent & { target: HTMLFormElement }} event */
+  const submit = (event) => {
+    event.preventDefault();
+    const backup = { schedule: schedule.trim(), timezone, ...place, keep: Number(new FormData(event.target).get("keep")) };
+    change({ backup }, `add  x-backup: ${JSON.stringify(backup)}  at the top of your file`);
+  };
+  /** @param {FieldEvent} event */
+  const choose = ({ target: { value } }) => { setCustom(!value); if (value) setSchedule(value); };
+  return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy ? "running" : "ailing"} words=${policy ? "on" : "off"} /></div>
+      <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button></div>
+    <form class="panel" aria-label="Backup schedule" onSubmit=${submit}>
+      <p>${policy ? `${SCHEDULES[policy.schedule] || `At ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}.`
+    : `${app.name} is not backed up automatically. Times are in ${timezone}.`}</p>
+      <div class="fields"><label>How often <select value=${isCustom ? "" : schedule} onChange=${choose}>
+          ${Object.entries(SCHEDULES).map(([times, words]) => html`<option value=${times}>${words}</option>`)}<option value="">Custom</option></select></label>
+        ${isCustom && html`<label>Cron schedule <input required value=${schedule} spellcheck=${false}
+          onInput=${(/** @type {FieldEvent} */ event) => setSchedule(event.target.value)} /></label>`}
+        <label>Folder <select value=${title} onChange=${(/** @type {FieldEvent} */ event) => setTitle(event.target.value)}>
+          ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
+        <label>Backups to keep <input name="keep" type="number" min="1" max="1000" required defaultValue=${policy?.keep || 7} /></label>
+        <button class="primary">Save schedule</button>
+        ${policy && html`<button type="button" onClick=${() => change({ backup: null }, "remove the schedule from x-backup in your file")}>Turn off</button>`}</div>
+      ${homes.has(place.node) && html`<p class="warn">${place.node} also has this app's data. If that node is lost, so are these backups.</p>`}</form>
+    ${confirmation}`;
+}

@@ -1,0 +1,90 @@
+// @ts-check
+// The deployments of an app: who changed what, how it went, and rolling back.
+import { html, useEffect, useState } from "./vendor/preact.js";
+import { ask } from "./wire.js";
+import { cell, Failure, few, Loading, Moment, State, Sure, Table, useMay, useTask } from "./parts.js";
+import { ownName } from "./apps.js";
+import { Icon } from "./icon.js";
+import { Rollout } from "./rollout.js";
+
+/** @typedef {{ workload: Workload, version: Version }} Part */
+
+/**
+ * Returns the deployments, the newest first. The versions of one deployment have the same time.
+ * @param {Part[]} parts
+ */
+function deploymentsOf(parts) {
+  const times = [...new Set(parts.map(({ version }) => version.at_ms || 0))].sort((a, b) => b - a);
+  return times.map((at) => ({ at, parts: parts.filter(({ version }) => (version.at_ms || 0) === at) }));
+}
+
+/**
+ * Returns the versions that bring the services back to a time, and the services whose versions of that time are no longer kept.
+ * @param {App} app @param {Part[]} parts @param {number} at
+ */
+function wayBack(app, parts, at) {
+  const changed = app.workloads.filter((one) => one.update && one.created_ms <= at && !["stopped", "stopping"].includes(one.state));
+  const found = changed.map((one) => parts.find(({ workload, version }) => workload === one && (version.at_ms || 0) <= at && !version.failed_ms));
+  return {
+    targets: found.filter((part) => part !== undefined).filter(({ version }) => !version.is_current),
+    lost: changed.filter((_, index) => !found[index]),
+  };
+}
+
+/** @param {Part} part */
+function changesOf({ workload, version }) {
+  const image = version.image?.split("/").pop()?.split("@")[0];
+  const changes = version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? `created${image ? ` from ${image}` : ""}` : image;
+  return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version}</span> ${changes}</p>
+    ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
+}
+
+/** @param {Part[]} parts @param {boolean} isCurrent */
+function resultOf(parts, isCurrent) {
+  if (parts.some(({ version }) => version.failure)) return html`<${State} of="failed" />`;
+  const current = parts.filter(({ version }) => version.is_current);
+  if (current.some(({ workload }) => workload.update && workload.update.phase !== "settled")) return html`<${State} of="updating" words="in progress" />`;
+  return html`<${State} of=${isCurrent ? "scheduled" : "idle"} words=${isCurrent ? "current" : "replaced"} />`;
+}
+
+/** @param {{ app: App }} props */
+export function Deployments({ app }) {
+  const [{ lists, failure }, setSeen] = useState(/** @type {{ lists?: Record<string, Version[]>, failure?: Refused }} */ ({}));
+  const [asked, setAsked] = useState(0);
+  const task = useTask();
+  const mayChange = useMay()("operator");
+  useEffect(() => {
+    let isHere = true;
+    Promise.all(app.workloads.map(async ({ workload_id: id }) => [id, (await ask("GET", `/v1/workloads/${id}/versions`)).items])).then(
+      (pairs) => isHere && setSeen({ lists: Object.fromEntries(pairs) }), (why) => isHere && setSeen((before) => ({ ...before, failure: why })));
+    return () => { isHere = false; };
+  }, [app.workloads.map((one) => `${one.workload_id} ${one.version} ${one.update?.phase} ${one.update?.failed}`).join()]);
+  if (!lists) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  const parts = app.workloads.flatMap((workload) => (lists[workload.workload_id] || []).map((version) => ({ workload, version })));
+  const deployments = deploymentsOf(parts);
+  const current = deployments.find((one) => one.parts.some(({ version }) => version.is_current));
+  const { targets } = wayBack(app, parts, asked);
+  const rollBack = () => task.run("Rolling back ...", async () => {
+    for (const { workload, version } of targets) await ask("POST", `/v1/workloads/${workload.workload_id}/rollback`, { version: version.version });
+  });
+  /** @param {typeof deployments[0]} deployment */
+  const action = ({ at, parts: own }) => {
+    const way = wayBack(app, parts, at);
+    if (own.some(({ version }) => version.failure) || !way.targets.length) return null;
+    if (way.lost.length) return html`<span class="quiet" title="That version of ${few(way.lost.map(ownName), 3)} is no longer kept">too old</span>`;
+    return html`<button type="button" aria-label="Roll back to ${timeOf(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
+  };
+  const latest = deployments[0]?.parts.map(({ workload, version }) => ({ workload_id: workload.workload_id, name: workload.name, version: version.version }));
+  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} />`}</div>
+    <h2>History</h2>
+    <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
+      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
+      <${Failure} why=${task.failure} /></div>
+    <${Table} name="Deployments" columns=${["When", "Status", "Who", "What changed", "Action"]}>
+      ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>
+        ${cell("Status", resultOf(one.parts, one === current))}${cell("Who", one.parts[0].version.by || "–")}${cell("", one.parts.map(changesOf), "text")}
+        <td class="actions">${mayChange && action(one)}</td></tr>`)}<//>`;
+}
+
+/** @param {number} ms */
+const timeOf = (ms) => new Date(ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });

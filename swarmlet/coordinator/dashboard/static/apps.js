@@ -1,0 +1,89 @@
+// @ts-check
+// The list of apps, stopped ones too, with problems first.
+import { html } from "./vendor/preact.js";
+import { useTopic } from "./wire.js";
+import { counted, Empty, Failure, few, inOrder, Loading, look, State, Tabs, useMay, useSome } from "./parts.js";
+import { Icon } from "./icon.js";
+import { Find, found } from "./search.js";
+import { Links, stateOf } from "./work.js";
+
+const SHOWN = 50;
+const TONES = ["bad", "warn", "busy", "good", "calm"];
+const OVER = ["succeeded", "failed", "stopped", "lost"];
+
+/** @param {{ key: string }} app */
+export const pageOf = (app, tab = "") => `#/apps/${encodeURIComponent(app.key)}${tab && `/${tab}`}`;
+
+/** @param {Workload} one */
+export const ownName = (one) => one.name.slice(one.name.lastIndexOf("/") + 1);
+
+/** Returns the state of an app. A running app is not green while it lacks a replica or is being updated. @param {App} app */
+export function appState(app) {
+  if (!["running", "starting"].includes(app.state)) return app.state;
+  const states = app.workloads.map(stateOf);
+  return ["down", "ailing", "updating"].find((state) => states.includes(state)) || app.state;
+}
+
+/** Returns the replicas of a workload that have not ended. @param {Workload} one */
+export const liveReplicas = (one) => one.assignments.filter((replica) => !OVER.includes(replica.state));
+
+/** @param {Workload[]} workloads */
+export const nodesOf = (workloads) => [...new Set(workloads.flatMap(liveReplicas).map((replica) => replica.node))].sort(inOrder);
+
+/** Returns the apps with problems first; `apps` is null until they are known. */
+export function useApps() {
+  const { rows, failure } = useTopic("apps");
+  /** @param {App} app */
+  const rank = (app) => TONES.indexOf(look(appState(app))[0]);
+  /** @type {App[] | null} */
+  const apps = rows && [...rows.values()].sort((a, b) => rank(a) - rank(b) || inOrder(a.name, b.name));
+  return { apps, failure };
+}
+
+/** Shown in place of apps if the coordinator does not list them. @param {{ why: Refused }} props */
+export const NoApps = ({ why }) => (why.code === "SWL-608"
+  ? html`<p class="panel">App pages need a coordinator of version 0.4.0 or later. Until you update it, use the <a href="#/workloads">list of workloads</a>.</p>`
+  : html`<${Failure} why=${why} />`);
+
+/** @param {{ current: string }} props */
+export function AppsHeading({ current }) {
+  const may = useMay();
+  return html`<div class="heading"><h1>Apps</h1>${may("operator") && html`<${DeployButton} />`}</div>
+    <${Tabs} page="" name="Apps" current=${current} of=${[["apps", "Apps"], ["workloads", "Services and tasks"]]} />`;
+}
+
+export const DeployButton = () => html`<a class="button primary" href="#/run/file"><${Icon} name="plus" />Deploy an app</a>`;
+
+/** @param {{ query: Record<string, string> }} props */
+export function Apps({ query }) {
+  const { apps, failure } = useApps();
+  if (!apps && !failure) return html`<${Loading} />`;
+  /** @param {App} app */
+  const describe = (app) => `${app.name} state:${appState(app)} ${nodesOf(app.workloads).map((name) => `node:${name}`).join(" ")}
+    ${app.workloads.map((one) => `${one.name} image:${one.spec.image || ""}`).join(" ")}`;
+  const list = found(apps || [], query.find, describe);
+  return html`<${AppsHeading} current="apps" />
+    ${failure ? html`<${NoApps} why=${failure} />`
+    : !apps?.length ? html`<${Empty} icon="boxes" title="No apps yet">Paste a Compose file or a docker run command to deploy your first app.<//>`
+    : html`<div class="tools filters"><${Find} value=${query.find} example="shop nginx down" /></div>
+      ${list.length ? html`<${AppRows} list=${list} />` : html`<p class="quiet">No app matches your search</p>`}`}`;
+}
+
+/** @param {{ list: App[], most?: number }} props */
+export function AppRows({ list, most = SHOWN }) {
+  const [shown, more] = useSome(list, most);
+  return html`<ul class="rows apps" aria-label="Apps">${shown.map((/** @type {App} */ app) => html`<${Row} key=${app.key} app=${app} />`)}</ul>${more}`;
+}
+
+/** @param {{ app: App }} props */
+function Row({ app }) {
+  const [first] = app.workloads;
+  const nodes = nodesOf(app.workloads);
+  const what = app.workloads.length > 1 ? counted(app.workloads.length, "service") : first.spec.image?.split("/").pop()?.split("@")[0] || "command";
+  const reachable = app.workloads.find((one) => one.running && one.links?.some(({ url }) => url.startsWith("http")));
+  return html`<li><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
+    <div><a href=${pageOf(app)}><strong>${app.name}</strong></a>
+      <p class="quiet clipped" title=${app.reason}>${app.reason || `${what}${nodes.length ? ` on ${few(nodes, 3)}` : ""}`}</p></div>
+    <${State} of=${appState(app)} />
+    <span class="tools">${reachable && html`<${Links} of=${reachable} most=${1} />`}</span></li>`;
+}

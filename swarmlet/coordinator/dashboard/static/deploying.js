@@ -1,0 +1,129 @@
+// @ts-check
+// Checks and deploys a pasted Compose file, deploy file, manifest or `docker run`, in the steps of `stratoswarm deploy`.
+import { ask, askLines, Refusal } from "./wire.js";
+import { unpacked } from "./credentials.js";
+
+const COPY_MS = 500;
+
+/**
+ * @typedef {{ text: string, variables: string, project: string, privileged?: boolean, hasPrivileges?: boolean, useShared?: boolean,
+ *   noCopy?: string[] }} Pasted A file with the choices that were made for it.
+ * @typedef {{ app: string, workloads: { together?: object, pull?: string }[], copies?: object[] }} DeployRequest
+ * @typedef {{ deployment: DeployRequest, objects?: object[], stop?: string[] }} Part
+ * @typedef {{ request?: DeployRequest, namespaces: Part[], secrets: Record<string, string>, contents: Record<string, string>,
+ *   compose: string, given: { text: string } }} Translation
+ * @typedef {(text: string, arriving?: Arriving[]) => void} Tell
+ */
+
+/** Returns the saved file of a workload. That of a privileged app is read with the privileges that the app has. @param {string} id @param {App} [app] */
+export async function fileOf(id, app) {
+  const file = await ask("GET", `/v1/workloads/${encodeURIComponent(id)}/file`);
+  return { ...file, hasPrivileges: Boolean(app?.workloads.some((one) => one.spec.container?.host)) };
+}
+
+/** Returns what a file asks for, or its errors. @param {Pasted} file */
+export const translate = ({ text, variables, project, privileged, hasPrivileges, useShared, noCopy }) => ask("POST", "/v1/deployments/translation", {
+  text, variables, project: project.trim() || undefined, privileged: privileged || hasPrivileges || undefined, use_shared: useShared || undefined, no_copy: noCopy,
+});
+
+/** @param {string} name @param {string} value @param {object} [more] */
+const setSecret = (name, value, more) => ask("PUT", `/v1/secrets/${encodeURIComponent(name)}`, { value, update: false, ...more });
+
+/** Returns what a translation asks for: one application, or the namespaces of manifests with their objects. @param {Translation} found @returns {Part[]} */
+const partsOf = ({ request, namespaces }) => (request ? [{ deployment: request }] : namespaces);
+
+/** Returns a request with the secrets that would change, for a dry run or a fetch of images. @param {DeployRequest} request @param {Translation["secrets"]} secrets */
+async function asTrial(request, secrets) {
+  const changed = [];
+  for (const [name, value] of Object.entries(secrets)) if (!(await setSecret(name, value, { dry_run: true })).is_same) changed.push(name);
+  return changed.length ? { ...request, new_secrets: changed } : request;
+}
+
+/**
+ * Returns the changes of all parts as one answer. Of a namespace it has only what the manifests name, or end.
+ * @param {Translation} checked @param {(part: Part) => Promise<Plan>} act
+ */
+async function eachPart(checked, act) {
+  /** @type {Plan} */
+  const all = { app: "", items: [], warnings: [] };
+  for (const part of partsOf(checked)) {
+    const { app, items, warnings } = await act(part);
+    const ended = items.map((one) => (one.change === "gone" && part.stop?.includes(one.workload_id) ? { ...one, change: "remove" } : one));
+    all.items.push(...ended.filter((one) => !part.objects || one.change !== "gone"));
+    all.warnings.push(...warnings);
+    all.app = [all.app, app].filter(Boolean).join(", ");
+  }
+  return all;
+}
+
+/** Returns the translation of a file, with its changes or the cluster's refusal if it has no error. @param {Pasted} file @param {boolean} prune */
+export async function check(file, prune) {
+  const found = { ...await translate(file), given: { text: file.text, variables: file.variables, project: file.project.trim() || undefined } };
+  if (found.faults.length) return found;
+  // Without `privileged` the coordinator refuses any privilege that the app does not have yet.
+  if (found.request) Object.assign(found.request, { prune, privileged: file.privileged || undefined });
+  /** @param {Part} part */
+  const tryOut = async ({ deployment }) => ask("POST", "/v1/deployments", { ...await asTrial(deployment, found.secrets), dry_run: true });
+  try { return { ...found, plan: await eachPart(found, tryOut) }; } catch (failure) { return { ...found, failure }; }
+}
+
+/**
+ * Lets the nodes pull the images of a request; returns what the registries said.
+ * @param {DeployRequest} request @param {Translation["secrets"]} secrets @param {string[]} warnings @param {Tell} tell
+ */
+async function fetchImages(request, secrets, warnings, tell) {
+  if (!request.workloads.some((one) => one.together || (one.pull && one.pull !== "never"))) return undefined;
+  let found;
+  for await (const line of askLines("/v1/deployments/images", await asTrial(request, secrets))) {
+    if (line.arriving) tell("Pulling images. Nothing changes until the nodes have them.", line.arriving);
+    warnings.push(...(line.warnings || []));
+    found ||= line.found;
+  }
+  if (!found) throw new Refusal({ what: "The images could not be pulled", unchanged: "Nothing was deployed" });
+  return found;
+}
+
+/** Deploys a request that copies volumes into host folders first; returns what a plain deployment answers. @param {DeployRequest} request @param {Tell} tell */
+async function withCopies(request, tell) {
+  let [job] = (await ask("POST", "/v1/deployments/copies", request)).items;
+  while (job && !job.ended) {
+    tell(`${job.stage} ...`);
+    await new Promise((resolve) => { setTimeout(resolve, COPY_MS); });
+    const { id } = job;
+    job = (await ask("GET", "/v1/transfers")).items.find((/** @type {{ id: string }} */ one) => one.id === id);
+  }
+  if (!job) throw new Refusal({ what: "The coordinator restarted during the copy", next: "Check the file again" });
+  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: "The app keeps using its volumes", next: job.fields.hint });
+  return { app: request.app, items: job.changes, warnings: [...job.notes, ...job.warnings] };
+}
+
+/**
+ * Deploys in the order of `stratoswarm deploy`: nothing changes before the nodes have the images.
+ * @param {Translation} checked @param {Tell} tell @param {boolean} mayKeep
+ */
+export async function deploy(checked, tell, mayKeep) {
+  const { secrets, contents } = checked;
+  for (const [digest, data] of Object.entries(contents)) {
+    const bytes = unpacked(data);
+    await ask("PUT", `/v1/content/${digest}?offset=0&size=${bytes.length}`, bytes);
+  }
+  /** @type {string[]} */
+  const warnings = [];
+  const images = new Map();
+  for (const { deployment } of partsOf(checked)) images.set(deployment, await fetchImages(deployment, secrets, warnings, tell));
+  for (const [name, value] of Object.entries(secrets)) await setSecret(name, value);
+  const done = await eachPart(checked, async (part) => {
+    const deployment = { ...part.deployment, found: images.get(part.deployment) };
+    /** @type {Plan} */
+    const answer = await (part.objects ? ask("POST", `/v1/namespaces/${deployment.app}/objects`, { ...part, deployment })
+      : deployment.copies ? withCopies(deployment, tell) : ask("POST", "/v1/deployments", deployment));
+    if (deployment.copies) warnings.push(...answer.warnings);
+    const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
+    for (const { workload_id: id } of mayKeep ? own : []) {
+      await ask("PUT", `/v1/workloads/${id}/file`, { ...checked.given, text: checked.compose || checked.given.text })
+        .catch((why) => warnings.push(`The file could not be saved for later editing: ${why.what}`));
+    }
+    return answer;
+  });
+  return { ...done, warnings };
+}
