@@ -57,7 +57,7 @@ def test_a_new_replica_counts_when_it_was_well_for_a_while() -> None:
 def test_an_unchanged_workload_on_a_node_that_is_down_is_no_success() -> None:
     item = web(assignments=here(node_state=NodeState.DOWN), down=True, running=0, reason="pi is down")
     told = failure(unchanged := change(Change.UNCHANGED), item, change_status(unchanged, item))
-    assert (told.exit_code, told.next[:8]) == (6, "start pi")
+    assert (told.exit_code, told.next[:8]) == (6, "bring pi")
 
 
 def test_nobody_waits_for_a_workload_that_only_its_lost_node_can_run() -> None:

@@ -137,8 +137,8 @@ def test_a_remedy_is_told_where_it_alone_is_enough(nodes, asked, remedy) -> None
             ("docker",),
             (),
             (
-                "n: containers may not start as root on the node; to allow that, run: stratoswarm nodes grant n"
-                " --allow root"
+                "n: containers may not start as root on the node; to allow that, run: stratoswarm nodes grant"
+                " n --allow root"
             ),
             "stratoswarm nodes grant n --allow root",
         ),
