@@ -13,7 +13,7 @@ services:
     stop_grace_period: 20s
     volumes:
       - /opt/swarmlet:/data
-      # For workloads that are containers (a user who may use Docker is root on this device):
+      # For workloads that are containers (Docker access equals root access on this device):
       # - /var/run/docker.sock:/var/run/docker.sock
     secrets:
       - token

@@ -1,7 +1,7 @@
 #cloud-config
 # User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with
-# cloud-init. The device joins at its first boot. If the memory control group is off, as in
-# Raspberry Pi OS, the device turns it on in cmdline.txt and restarts once.
+# cloud-init. The device joins at its first boot. If the memory cgroup is disabled, as in
+# Raspberry Pi OS, the device enables it in cmdline.txt and reboots once.
 # The token admits one device until it expires.
 # The device needs Python,
 # and its wheel from  make wheels  as /opt/wheels/swarmlet-0.4.0-*.whl.
@@ -95,7 +95,7 @@ runcmd:
   - |
     set -e
     rm -rf /usr/local/lib/swarmlet # a power cut may have left half an installation
-    # Until a device without a clock has the time, apt and pip refuse what they fetch.
+    # apt and pip reject downloads until a device without a hardware clock has the correct time.
     until python3 -m venv /usr/local/lib/swarmlet &&
       /usr/local/lib/swarmlet/bin/pip install --quiet /opt/wheels/swarmlet-0.4.0-*.whl &&
       ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet; do
@@ -109,5 +109,5 @@ runcmd:
     [ -e /run/swarmlet-restart ] || systemctl start --no-block swarmlet.service
 power_state:
   mode: reboot
-  message: swarmlet restarts the device to turn on the memory control group
+  message: swarmlet reboots the device to enable the memory cgroup
   condition: test -e /run/swarmlet-restart

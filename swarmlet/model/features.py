@@ -263,8 +263,33 @@ def _needs_mounts(spec: WorkloadSpec) -> bool:
     )
 
 
+#: The options of a container that the rows below cover.
+_COVERED_OPTIONS: Final = """
+    entrypoint init directory hostname numbered never_root shm_mb hosts read_only net_admin sysctls ulimits
+    pids scratch_mb stdin scratch_on_disk scratch_from node_name_env cap_drop soft_ulimits no_entrypoint host
+    file_capabilities
+"""
+
+
+def later_options(kind: type[ContainerOptions] = ContainerOptions) -> list[str]:
+    """Return the other options of a container. Each is a feature, so that no older agent ignores it."""
+    covered = _COVERED_OPTIONS.split()
+    return [name for name in kind.__struct_fields__ if name not in covered]
+
+
+def option_feature(name: str) -> Feature:
+    """Return the feature for one of :func:`later_options`."""
+
+    def is_set(spec: WorkloadSpec) -> bool:
+        options = spec.container
+        return options is not UNSET and getattr(options, name) != getattr(type(options)(), name)
+
+    return Feature(f"container.{name}", f"the container option {name}", is_set)
+
+
 #: Every feature of the current agent.
 FEATURES: tuple[Feature, ...] = (
+    *map(option_feature, later_options()),
     Feature(PARTS, "state snapshots sent in parts", _none),
     Feature(SHARES, "default resource shares", _none),
     Feature(STREAMS, "streaming connections to workloads", _none),

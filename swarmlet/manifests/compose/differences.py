@@ -21,7 +21,8 @@ class Difference(enum.Enum):
     """One row. Two spaces set off what a user types.
 
     Attributes:
-        keys: The keys that it is about; none if it holds for every service, and only the manual tells it.
+        keys: The keys that it is about, besides those whose row in ``service_keys.py`` names it. Without any
+            key it holds for every service, and only the manual mentions it.
         case: The values of those keys that it is about; empty for all.
         text: What happens here, and the way out; ``{}`` stands for a part of the value.
     """
@@ -107,12 +108,12 @@ class Difference(enum.Enum):
     PULL_POLICY = "pull_policy", "with another value", (
         _NOT + "the supported values are always, daily, weekly, every_12h, missing, never and build"
     )
-    REFRESH = "pull_refresh_after", "", _NOT + "to pull images regularly, write  pull_policy: every_12h"
-    HOOKS = "post_start pre_stop", "", _NOT + (
+    REFRESH = "", "", _NOT + "to pull images regularly, write  pull_policy: every_12h"
+    HOOKS = "", "", _NOT + (
         "this hook is not supported, so its commands do not run. Move them to  pre_start  or to the "
         "service's command"
     )
-    PLUGINS = "models provider use_api_socket", "", (
+    PLUGINS = "", "", (
         _NOT + "this Docker feature is not supported. Add what the service needs as a separate service"
     )
     GRACE = "stop_grace_period", "above 10m", _NOT + (
@@ -171,13 +172,13 @@ class Difference(enum.Enum):
         "may use a  ping  that needs raw sockets: if ping fails with a permission error, add  cap_add: "
         "[NET_RAW]"
     )
-    SANDBOX = "credential_spec isolation runtime security_opt", "", (
+    SANDBOX = "security_opt", "", (
         _NOT + "all workloads run in the same sandbox, which cannot be changed. Most programs work in it"
     )
     NAMESPACES = "cgroup ipc pid userns_mode uts", "", _NOT + (
         "each container uses the container engine's default for this namespace"
     )
-    GROUPS = "group_add", "", _NOT + (
+    GROUPS = "", "", _NOT + (
         "the container is added only to the groups that own its devices. To use another group, write  user: "
         "UID:GID"
     )
@@ -195,16 +196,16 @@ class Difference(enum.Enum):
     # ---- limits
 
     PROCESSORS = (
-        "cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset", "",
+        "", "",
         _NOT + "services share all CPUs equally. To limit a service, write  cpus: 0.5",
     )
-    RESERVES = "mem_reservation reservations.cpus reservations.memory", "", (
+    RESERVES = "reservations.cpus reservations.memory", "", (
         "is ignored without a warning: a node reserves the amounts in  mem_limit  and  cpus"
     )
-    SWAP = "mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "", (
+    SWAP = "", "", (
         _NOT + "a service is killed when its memory and swap together exceed  mem_limit"
     )
-    DISKS = "blkio_config cgroup_parent storage_opt", "", _NOT + (
+    DISKS = "", "", _NOT + (
         "these limits are not supported, so the service runs without them"
     )
     ULIMITS = "ulimits", "with another limit", _NOT + (
@@ -224,17 +225,17 @@ class Difference(enum.Enum):
 
     # ---- the network
 
-    RESOLVER = "dns dns_opt dns_search", "", (
+    RESOLVER = "", "", (
         _NOT + "the container uses the DNS servers of its node. For individual names, write  extra_hosts"
     )
-    DOMAIN = "domainname", "", _NOT + "to set a domain, write the fully qualified name in  hostname"
+    DOMAIN = "", "", _NOT + "to set a domain, write the fully qualified name in  hostname"
     HOST_NAME = "aliases container_name links", "with other characters", (
         _NOT + "a host name can contain only letters and digits, with . _ - between them"
     )
     SECOND_ADDRESS = "extra_hosts", "with several addresses for a name", (
         _NOT + "only the last address of a name is used"
     )
-    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips mac_address", "", _NOT + (
+    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips", "", _NOT + (
         "fixed addresses are not supported. Services find each other by name, and their addresses can change"
     )
     ONE_NETWORK = "networks", "if there are several", (
@@ -248,7 +249,7 @@ class Difference(enum.Enum):
         "connects only to the TCP ports of other apps in the cluster that use the same network (as  "
         "external  or by  name), not to Docker containers outside the cluster"
     )
-    EXTERNAL_LINKS = "external_links", "", _NOT + (
+    EXTERNAL_LINKS = "", "", _NOT + (
         "to connect the two services, put both into the same  external  network"
     )
     PORT_CHOICE = "ports", "with a range for one port", "is published only on the first port of the range"
@@ -257,15 +258,3 @@ class Difference(enum.Enum):
         "that network and cannot check SPF. To see the real addresses, use  network_mode: host"
     )
     # fmt: on
-
-
-_BY_KEY: Final = {key: row for row in Difference if not row.case for key in row.keys}
-
-
-def unkept(value: Value) -> Fault | None:
-    """Return the warning about a key that is left out, unless nobody would have to act on it."""
-    names = value.path.split(".")
-    row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])
-    if row is Difference.RESERVES:
-        return None
-    return row.at(value) if row else value.fault("is ignored")

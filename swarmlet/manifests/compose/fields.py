@@ -9,8 +9,9 @@ from typing import Final, NamedTuple
 
 from swarmlet.config.parse import in_units
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose.differences import Difference, unkept
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.interpolation import Missing, fill
+from swarmlet.manifests.compose.service_keys import unkept
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import DOCKER_BYTES
 from swarmlet.manifests.values import items_of, parts_of, text_of

@@ -8,6 +8,9 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.document import Fault, Value
+
 
 class Form(Enum):
     """How a key's value is written. That decides what counts as not set, and how two files are merged."""
@@ -23,7 +26,7 @@ class Form(Enum):
 
 
 class Key(NamedTuple):
-    """One key. Without ``to``, ``method`` or ``silent`` it is ignored with a warning (``differences.py``).
+    """One key. Without ``to``, ``method`` or ``silent`` it is ignored with a warning.
 
     Attributes:
         name: Its name.
@@ -34,6 +37,7 @@ class Key(NamedTuple):
         flags: The options of ``docker run`` that have the same value.
         optional: Whether ``deploy --without`` may leave out its refused values; many programs run without.
         lenient: Whether a refused value is left out with a warning, because ``83b5fb21`` never read the key.
+        ignored: The warning for a key that is ignored, if there is more to say than that.
     """
 
     name: str
@@ -44,30 +48,31 @@ class Key(NamedTuple):
     flags: str = ""
     optional: bool = False
     lenient: bool = False
+    ignored: Difference | None = None
 
 
 _ROWS: Final = (
     Key("annotations", Form.PAIRS, silent=True),
     Key("attach", silent=True),
-    Key("blkio_config"),
+    Key("blkio_config", ignored=Difference.DISKS),
     Key("build", method="_on_build"),
     Key("cap_add", Form.LIST, method="_on_cap_add", flags="cap-add", optional=True),
     Key("cap_drop", Form.LIST, silent=True, flags="cap-drop"),
     Key("cgroup", method="_on_namespace", flags="cgroupns", optional=True),
-    Key("cgroup_parent", flags="cgroup-parent", optional=True),
+    Key("cgroup_parent", flags="cgroup-parent", optional=True, ignored=Difference.DISKS),
     Key("command", Form.COMMAND, to="command"),
     Key("configs", method="_on_configs"),
     Key("container_name", method="_on_container_name", flags="name"),
-    Key("cpu_count", Form.AMOUNT),
-    Key("cpu_percent", Form.AMOUNT),
-    Key("cpu_period", Form.AMOUNT, flags="cpu-period"),
-    Key("cpu_quota", Form.AMOUNT, flags="cpu-quota"),
-    Key("cpu_rt_period", Form.AMOUNT),
-    Key("cpu_rt_runtime", Form.AMOUNT),
-    Key("cpu_shares", Form.AMOUNT, flags="cpu-shares"),
+    Key("cpu_count", Form.AMOUNT, ignored=Difference.PROCESSORS),
+    Key("cpu_percent", Form.AMOUNT, ignored=Difference.PROCESSORS),
+    Key("cpu_period", Form.AMOUNT, flags="cpu-period", ignored=Difference.PROCESSORS),
+    Key("cpu_quota", Form.AMOUNT, flags="cpu-quota", ignored=Difference.PROCESSORS),
+    Key("cpu_rt_period", Form.AMOUNT, ignored=Difference.PROCESSORS),
+    Key("cpu_rt_runtime", Form.AMOUNT, ignored=Difference.PROCESSORS),
+    Key("cpu_shares", Form.AMOUNT, flags="cpu-shares", ignored=Difference.PROCESSORS),
     Key("cpus", Form.AMOUNT, method="_on_cpus", flags="cpus"),
-    Key("cpuset", flags="cpuset-cpus"),
-    Key("credential_spec", optional=True),
+    Key("cpuset", flags="cpuset-cpus", ignored=Difference.PROCESSORS),
+    Key("credential_spec", optional=True, ignored=Difference.SANDBOX),
     Key("depends_on", Form.NAMES, method="_on_depends_on", lenient=True),
     Key("deploy", method="_on_deploy"),
     Key("develop", silent=True),
@@ -79,58 +84,58 @@ _ROWS: Final = (
         optional=True,
     ),
     Key("devices", Form.LIST, method="_on_devices", flags="device", optional=True),
-    Key("dns", Form.STRINGS, flags="dns"),
-    Key("dns_opt", Form.STRINGS, flags="dns-opt dns-option"),
-    Key("dns_search", Form.STRINGS, flags="dns-search"),
-    Key("domainname", flags="domainname"),
+    Key("dns", Form.STRINGS, flags="dns", ignored=Difference.RESOLVER),
+    Key("dns_opt", Form.STRINGS, flags="dns-opt dns-option", ignored=Difference.RESOLVER),
+    Key("dns_search", Form.STRINGS, flags="dns-search", ignored=Difference.RESOLVER),
+    Key("domainname", flags="domainname", ignored=Difference.DOMAIN),
     Key("driver_opts"),
     Key("entrypoint", Form.COMMAND, method="_on_entrypoint"),
     Key("env_file", Form.STRINGS, silent=True, flags="env-file"),
     Key("environment", Form.PAIRS, silent=True, flags="env"),
     Key("expose", Form.LIST, method="_on_expose", flags="expose"),
     Key("extends", silent=True),
-    Key("external_links", Form.LIST, flags="link"),
+    Key("external_links", Form.LIST, flags="link", ignored=Difference.EXTERNAL_LINKS),
     Key("extra_hosts", Form.LIST, method="_on_extra_hosts", flags="add-host", lenient=True),
     Key("gpus", method="_on_gpus", optional=True),
-    Key("group_add", Form.LIST, flags="group-add", optional=True),
+    Key("group_add", Form.LIST, flags="group-add", optional=True, ignored=Difference.GROUPS),
     Key("healthcheck", method="_on_healthcheck"),
     Key("hostname", method="_on_hostname", flags="hostname", lenient=True),
     Key("image", to="image"),
     Key("init", Form.SWITCH, to="container.init", flags="init", lenient=True),
     Key("ipc", method="_on_namespace", flags="ipc", optional=True),
-    Key("isolation"),
+    Key("isolation", ignored=Difference.SANDBOX),
     Key("label_file", Form.STRINGS, silent=True),
     Key("labels", Form.PAIRS, silent=True, flags="label"),
     Key("links", method="_on_links"),
     Key("log_driver"),
     Key("log_opt"),
     Key("logging", method="_on_logging"),
-    Key("mac_address", flags="mac-address"),
+    Key("mac_address", flags="mac-address", ignored=Difference.ADDRESS),
     Key("mem_limit", Form.AMOUNT, method="_on_mem_limit", flags="memory"),
-    Key("mem_reservation", Form.AMOUNT, flags="memory-reservation"),
-    Key("mem_swappiness", Form.AMOUNT, flags="memory-swappiness"),
-    Key("memswap_limit", Form.AMOUNT, flags="memory-swap"),
-    Key("models", Form.NAMES),
+    Key("mem_reservation", Form.AMOUNT, flags="memory-reservation", ignored=Difference.RESERVES),
+    Key("mem_swappiness", Form.AMOUNT, flags="memory-swappiness", ignored=Difference.SWAP),
+    Key("memswap_limit", Form.AMOUNT, flags="memory-swap", ignored=Difference.SWAP),
+    Key("models", Form.NAMES, ignored=Difference.PLUGINS),
     Key("net"),
     Key("network_mode", method="_on_network_mode", optional=True),
     Key("networks", Form.NAMES, method="_on_networks"),
-    Key("oom_kill_disable", Form.SWITCH, flags="oom-kill-disable"),
-    Key("oom_score_adj", Form.AMOUNT, flags="oom-score-adj"),
+    Key("oom_kill_disable", Form.SWITCH, flags="oom-kill-disable", ignored=Difference.SWAP),
+    Key("oom_score_adj", Form.AMOUNT, flags="oom-score-adj", ignored=Difference.SWAP),
     Key("pid", method="_on_namespace", flags="pid", optional=True),
     Key("pids_limit", method="_on_pids_limit", flags="pids-limit", lenient=True),
     Key("platform", method="_on_platform", flags="platform"),
     Key("ports", Form.LIST, method="_on_ports", flags="publish"),
-    Key("post_start"),
+    Key("post_start", ignored=Difference.HOOKS),
     Key("pre_start", method="_on_pre_start"),
-    Key("pre_stop"),
+    Key("pre_stop", ignored=Difference.HOOKS),
     Key("privileged", Form.SWITCH, method="_on_privileged", flags="privileged", optional=True),
     Key("profiles", Form.STRINGS, silent=True),
-    Key("provider"),
+    Key("provider", ignored=Difference.PLUGINS),
     Key("pull_policy", method="_on_pull_policy", flags="pull"),
-    Key("pull_refresh_after"),
+    Key("pull_refresh_after", ignored=Difference.REFRESH),
     Key("read_only", Form.SWITCH, to="container.read_only", flags="read-only", lenient=True),
     Key("restart", method="_on_restart", flags="restart"),
-    Key("runtime", flags="runtime", optional=True),
+    Key("runtime", flags="runtime", optional=True, ignored=Difference.SANDBOX),
     Key("scale", to="replicas"),
     Key("secrets", method="_on_secrets"),
     Key("security_opt", Form.LIST, method="_on_security_opt", flags="security-opt", optional=True),
@@ -138,12 +143,12 @@ _ROWS: Final = (
     Key("stdin_open", Form.SWITCH, to="container.stdin", flags="interactive", lenient=True),
     Key("stop_grace_period", method="_on_stop_grace_period"),
     Key("stop_signal", to="stop_signal", flags="stop-signal"),
-    Key("storage_opt"),
+    Key("storage_opt", ignored=Difference.DISKS),
     Key("sysctls", Form.PAIRS, method="_on_sysctls", flags="sysctl", optional=True, lenient=True),
     Key("tmpfs", Form.STRINGS, method="_on_tmpfs", flags="tmpfs"),
     Key("tty", Form.SWITCH, method="_on_tty", flags="tty", lenient=True),
     Key("ulimits", method="_on_ulimits", lenient=True),
-    Key("use_api_socket", Form.SWITCH, optional=True),
+    Key("use_api_socket", Form.SWITCH, optional=True, ignored=Difference.PLUGINS),
     Key("user", to="user", flags="user"),
     Key("userns_mode", method="_on_namespace", flags="userns", optional=True),
     Key("uts", method="_on_namespace", flags="uts", optional=True),
@@ -171,3 +176,20 @@ def with_form(form: Form) -> frozenset[str]:
 def flags_for(*forms: Form) -> dict[str, str]:
     """Return the options of ``docker run`` for the keys with some forms, each with its key."""
     return {flag: key.name for key in _ROWS if key.form in forms for flag in key.flags.split()}
+
+
+def keys_of(row: Difference) -> tuple[str, ...]:
+    """Return all keys that a difference is about; none if it holds for every service."""
+    return (*(key.name for key in _ROWS if key.ignored is row), *row.keys)
+
+
+_BY_KEY: Final = {key: row for row in Difference if not row.case for key in keys_of(row)}
+
+
+def unkept(value: Value) -> Fault | None:
+    """Return the warning about a key that is ignored, unless nobody would have to act on it."""
+    names = value.path.split(".")
+    row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])
+    if row is Difference.RESERVES:
+        return None
+    return row.at(value) if row else value.fault("is ignored")

@@ -59,6 +59,15 @@ def test_a_number_of_processes_needs_an_agent_that_heeds_it() -> None:
     assert lacking(asked, ("pids",)) is None
 
 
+def test_a_new_option_of_containers_is_a_feature_without_a_row() -> None:
+    class Later(ContainerOptions, frozen=True):
+        score: int = 0
+
+    (feature,) = map(features.option_feature, {*features.later_options(Later)} - {*features.later_options()})
+    used = [feature.needed_by(spec(container=one)) for one in (msgspec.UNSET, Later(), Later(score=-5))]
+    assert (feature.name, used) == ("container.score", [False, False, True])
+
+
 def test_what_waits_for_a_feature_is_placed_when_a_node_says_it_has_it() -> None:
     cluster = ClusterState(CLUSTER)
     cluster.load([node()], [workload()], [])

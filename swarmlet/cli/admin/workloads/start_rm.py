@@ -84,7 +84,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 
 def _listed(volumes: Iterable[VolumeView]) -> str:
-    return few(
-        [f"{one.service or one.workload}/{one.name} on {one.node} ({amount(one.size)})" for one in volumes],
-        10,
-    )
+    def path(one: VolumeView) -> str:
+        return "/".join(filter(None, (one.app, one.service or one.workload, one.name)))
+
+    return few([f"{path(one)} on {one.node} ({amount(one.size)})" for one in volumes], 10)

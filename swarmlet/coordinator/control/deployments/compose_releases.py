@@ -17,6 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.model import exact_starts
 from swarmlet.model.deployment_view import Change
+from swarmlet.model.features import later_options
 from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.spec import ContainerOptions, Network
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, ends_by_itself
@@ -87,7 +88,8 @@ def _as_made(spec: WorkloadSpec, before: WorkloadSpec, *, is_done: bool) -> Work
     if is_done and not any(volume.file for volume in before.volumes):
         spec = with_plain_files(spec, before.files)
     if is_done and spec.container and before.container:
-        unread = (name for name in (*exact_starts.KEYS, "sysctls") if not getattr(before.container, name))
+        newer = (*exact_starts.KEYS, "sysctls", *later_options())
+        unread = (name for name in newer if not getattr(before.container, name))
         spec = replace(spec, container=replace(spec.container, **{name: _PLAIN[name] for name in unread}))
     options = spec.container
     if before.container is not UNSET or not options or options.entrypoint or options.net_admin:

@@ -26,7 +26,7 @@ function Scores({ of: one }) {
   const names = [...new Set(scores.flatMap((score) => Object.keys(score.parts)))];
   const most = Math.max(...scores.map((score) => Object.values(score.parts).reduce((sum, part) => sum + Math.max(0, part), 0)), 0.01);
   const equal = scores.filter((score) => Math.abs(score.total - scores[0].total) < 0.005).length;
-  const verdict = scores.length === 1 ? `${one.node} is the only node that fits`
+  const verdict = scores.length === 1 ? `${one.node} was chosen`
     : equal > 1 ? `${equal} nodes fit equally well; ${one.node} was chosen` : `${one.node} is the best fit among ${scores.length} nodes`;
   return html`${one.node && html`<p>${verdict}</p>`}<details><summary>Details</summary>
     <p class="quiet">Each suitable node gets a score, and the replica runs on the node with the most points.</p>
@@ -40,7 +40,7 @@ function Scores({ of: one }) {
 }
 
 const told = (score) => Object.entries(score.parts).filter(([, value]) => value)
-  .map(([name, value]) => `${plain(name)} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || "the only node that fits";
+  .map(([name, value]) => `${plain(name)} ${value > 0 ? "+" : ""}${value.toFixed(2)}`).join(", ") || "not scored";
 
 function bars(score, names, most) {
   let x = 0;

@@ -69,7 +69,9 @@ def test_the_first_view_is_small_and_so_is_what_is_loaded_later() -> None:
     first = ["index.html", *re.findall(r'(?:href|src)="([^"]+)"', (PLACE / "index.html").read_text())]
     for name in first:  # a browser asks for all of them at once, not along a chain of imports
         assert {*re.findall(r'from "\./([^"]+)"', own().get(name, ""))} <= {*first}, name
-    assert {"deploy.js", "vendor/codemirror.js", "vendor/uplot.js", "vendor/xterm.js"} <= sizes.keys() - {*first}
+    assert {"deploy.js", "vendor/codemirror.js", "vendor/uplot.js", "vendor/xterm.js"} <= sizes.keys() - {
+        *first
+    }
     assert sum(sizes[name] for name in {*first}) < 80_000
     assert sum(sizes.values()) < 360_000  # the editor has 110 kB of that, and the terminal 75
 
