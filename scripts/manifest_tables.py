@@ -11,9 +11,9 @@ from swarmlet.manifests.kubernetes.object_reader import Effect, Row
 _HEAD = "## What each kind and field becomes\n"
 _WORDS = {
     Effect.KEPT: "",
-    Effect.WARNED: "left out with a warning: ",
+    Effect.WARNED: "ignored with a warning: ",
     Effect.REFUSED: "**refused**: ",
-    Effect.SILENT: "taken",
+    Effect.SILENT: "accepted",
 }
 
 
