@@ -67,7 +67,7 @@ def test_a_program_may_have_the_published_number_where_the_coordinator_is_not(no
 def test_a_program_that_only_the_coordinators_machine_could_run_needs_another_port(nodes, asked) -> None:
     with pytest.raises(SwarmletError, match="w cannot listen on port 8000 of here") as caught:
         publishing(*nodes).refuse_shared([spec(**asked)])
-    assert caught.value.next.startswith("-p 8000:OTHER")
+    assert caught.value.next.startswith("use  -p 8000:OTHER")
 
 
 @pytest.mark.parametrize("state", [AssignmentState.RUNNING, AssignmentState.SUCCEEDED])

@@ -404,7 +404,9 @@ async def test_a_taken_port_that_was_asked_for_names_its_holder(tmp_path: Path) 
         with pytest.raises(BaseExceptionGroup) as caught:
             async with cluster(tmp_path, options=ANY._replace(port=port, asked=True)):
                 pass
-        assert caught.group_contains(SwarmletError, match=f"SWL-304: port {port} is taken by .*{os.getpid()}")
+        assert caught.group_contains(
+            SwarmletError, match=f"SWL-304: port {port} is in use by .*{os.getpid()}"
+        )
     async with cluster(tmp_path, options=ANY._replace(port=port, asked=True)) as one:
         assert one.overview["endpoints"] == [f"127.0.0.1:{port}"]
 

@@ -708,7 +708,7 @@ def test_output_of_what_goes_on_with_the_next_agent_is_there_with_its_runs(tmp_p
         assert await told(scene) == again
         await scene.restart()
         await scene.until(lambda: len(scene.processes.started) == 3)
-        again += [(LineKind.NOTE, b"the agent was restarted, and it with the agent"), hello]
+        again += [(LineKind.NOTE, b"the agent was restarted, and the workload with it"), hello]
         assert await told(scene) == again
         await scene.crash()
         await scene.until(lambda: len(scene.processes.started) == 1)

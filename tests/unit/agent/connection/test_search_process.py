@@ -33,7 +33,7 @@ def test_a_hint_names_what_answered_and_cannot_drive_a_terminal():
     assert sp._hint(view(found())) == "found home at 10.0.0.1:7946 on this network"
     many = view(*(found(EVIL, address=f"10.0.0.{n}:1") for n in range(9)))
     assert sp._hint(many).isprintable()
-    assert "and 6 more answer" in sp._hint(many)
+    assert "and 6 more on this network" in sp._hint(many)
 
 
 def test_why_a_cluster_is_nowhere_tells_the_most_that_is_known():

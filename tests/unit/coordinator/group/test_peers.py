@@ -37,5 +37,5 @@ async def test_a_refused_connection_is_named_in_plain_words() -> None:
         closed.bind(("127.0.0.1", 0))
         api = f"127.0.0.1:{closed.getsockname()[1]}"
         others = OtherCoordinators(1, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "key")
-        with pytest.raises(SwarmletError, match=f"b does not answer: {api}: connection refused\n"):
+        with pytest.raises(SwarmletError, match=f"b is not responding: {api}: connection refused\n"):
             await others.get(CoordinatorRecord(2, "b", api, (), 0), "/")

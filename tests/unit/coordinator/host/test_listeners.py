@@ -68,10 +68,10 @@ def test_a_remembered_port_that_is_taken_is_said_with_what_depends_on_it(tmp_pat
 
 
 def test_a_port_that_was_asked_for_is_an_error_that_names_its_key(tmp_path) -> None:
-    with pytest.raises(SwarmletError, match="SWL-304: port 7000 is taken") as caught:
+    with pytest.raises(SwarmletError, match="SWL-304: port 7000 is in use") as caught:
         listen(Engine(7000), None, WISH._replace(port=7000, asked=True), Flood(), tmp_path)
     assert "STRATOSWARM_PORT" in caught.value.next
-    with pytest.raises(SwarmletError, match="SWL-304: port 443 is taken") as caught:
+    with pytest.raises(SwarmletError, match="SWL-304: port 443 is in use") as caught:
         listen(Engine(443), None, WISH._replace(second=443), Flood(), tmp_path)
     assert "STRATOSWARM_SECOND_PORT" in caught.value.next
 

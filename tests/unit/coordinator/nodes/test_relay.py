@@ -266,10 +266,10 @@ async def test_a_node_that_answers_nothing_at_all_is_waited_for_no_longer(
     relay = Relay(Channel())
     with (
         relay.output(LogsOpen(0, "w.0.1", follow=True)) as stream,
-        pytest.raises(BrokenStreamError, match="it does not answer"),
+        pytest.raises(BrokenStreamError, match="the node is not responding"),
     ):
         await everything(stream)
-    with pytest.raises(SwarmletError, match="it does not answer"):
+    with pytest.raises(SwarmletError, match="the node is not responding"):
         async with relay.open_stream(
             PortTarget("w.0.1", 80), lambda why: error("SWL-518", node="n", detail=why)
         ):

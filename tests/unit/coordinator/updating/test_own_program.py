@@ -76,7 +76,7 @@ async def test_a_coordinator_stores_a_version_with_its_agents_and_restarts_once(
     ("wrong", "sentence"),
     [
         ({"version": "0.0.1"}, "only newer versions are accepted"),
-        ({"processor": "other"}, f"there is no stratoswarm for {PROCESSOR}"),
+        ({"processor": "other"}, f"the release has no stratoswarm binary for {PROCESSOR}"),
         (
             {"agents_by": Signer()},
             "the release has no agent binaries of the same version that are signed with a trusted key",

@@ -137,7 +137,7 @@ def test_a_card_that_is_still_in_use_is_waited_for_and_one_that_is_not_there_is_
         given_to(gpus, job(name="other"))
     asyncio.run(gpus.take_back("w.0.1"))
     assert given_to(gpus, job(name="other"))[0].devices
-    with pytest.raises(SwarmletError, match=r"SWL-560: the node node-1 .* 2 asked"):
+    with pytest.raises(SwarmletError, match=r"SWL-560: the node node-1 .* 2 requested"):
         given_to(gpus, job(2))
 
 
