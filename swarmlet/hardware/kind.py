@@ -142,7 +142,7 @@ def _in_container(signs: Signs) -> DeviceKind | None:
     if not signs.container:
         return None
     if re.search(r"cortex-a", signs.cpu or "", re.IGNORECASE) and not signs.dmi:
-        return DeviceKind("board", "its CPU is typical of boards, and the container hides the other hardware")
+        return DeviceKind("board", "its CPU is typical of single-board computers")
     return DeviceKind("container", "the container hides the hardware")
 
 

@@ -27,6 +27,32 @@ def chromium() -> Iterator[Browser]:
             browser.close()
 
 
+def button(page: Page, name: str) -> None:
+    page.get_by_role("button", name=name, exact=True).click()
+
+
+class Editor:
+    """The editor for files on a page."""
+
+    def __init__(self, page: Page) -> None:
+        self.box = page.locator(".CodeMirror")
+        self._page = page
+
+    def fill(self, text: str) -> None:
+        """Replace the text, as a user does by pasting."""
+        self.box.click()
+        self._page.keyboard.press("Control+A")
+        self._page.keyboard.insert_text(text) if text else self._page.keyboard.press("Delete")
+        self.wait_for(text)
+
+    def wait_for(self, text: str) -> None:
+        eventually(lambda: self.text == text, f"the editor having {text[:60]!r}")
+
+    @property
+    def text(self) -> str:
+        return self.box.evaluate("box => box.CodeMirror.getValue()")
+
+
 class Site:
     """A place that serves the dashboard, and the session that its address began."""
 

@@ -129,8 +129,8 @@ class Difference(enum.Enum):
         "instead"
     )
     DOLLAR = ".env env_file", "with a backslash before a dollar sign", (
-        "expands a variable after a backslash, although Docker Compose would keep the $; use single quotes "
-        "to keep the $"
+        "has  \\$  in its value. Docker Compose reads that as a literal dollar sign, but Swarmlet expands the"
+        " variable after it. For a literal dollar sign, put the value in single quotes"
     )
     LOG_DRIVER = "logging.driver", "with an external destination", (
         _NOT + "the service's logs are available only through  stratoswarm logs"

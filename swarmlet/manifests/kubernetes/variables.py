@@ -142,7 +142,7 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
         )
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(f"is {pod.own_name} in all pods, without a number; $HOSTNAME contains each pod's own name")
+        path.warn(f"has the same value ({pod.own_name}) in every pod; for each pod's own name, use $HOSTNAME")
     if (
         name in {"status.podIP", "status.podIPs"}
         and not is_left_out

@@ -124,5 +124,5 @@ def renewed(replica: Replica, schedule: Schedule, now: Now) -> Step:
 def _schedule(replica: Replica) -> Schedule:
     schedule = replica.assignment.spec.schedule
     if schedule is None:
-        raise ValueError("a replica without a schedule never rests")
+        raise ValueError("only a replica with a schedule can wait for its next run")
     return schedule

@@ -55,11 +55,11 @@ def test_the_dashboard_copies_for_an_administrator_and_not_for_an_operator(
     world: World, tmp_path: Path
 ) -> None:
     expect = pytest.importorskip("playwright.sync_api").expect
-    from tests.integration.browser import Dashboard, Site, chromium  # noqa: PLC0415 - needs playwright
+    from tests.integration.browser import Dashboard, Editor, Site, chromium  # noqa: PLC0415 - needs playwright
 
     def checked(tab):
         page = tab.open("run/file")
-        page.get_by_role("textbox", name="A Compose file").fill(file.read_text())
+        Editor(page).fill(file.read_text())
         page.get_by_role("button", name="Check").click()
         expect(page.get_by_text("still uses its volume")).to_be_visible(timeout=30_000)
         return page

@@ -21,7 +21,7 @@ pytest.importorskip("playwright", reason="playwright is not installed")
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.fakes.receivers import receiver
-from tests.integration.browser import CHROMIUM, Dashboard, Site, Tab, chromium
+from tests.integration.browser import CHROMIUM, Dashboard, Editor, Site, Tab, button, chromium
 from tests.integration.commands.test_contexts import Person
 from tests.integration.harness import BIN, World, eventually, free_port
 
@@ -35,7 +35,8 @@ PAGES = (
     "", "nodes/pi", "workloads", "workloads/talker", "workloads/heavy", "run", "run/file", "events",
     "events/changes", "add", "waiting", "people", "coordinators", "nowhere", "nodes/nobody", "%E0%A4%A",
     "storage", "storage/backups", "storage/images", "storage/secrets", "events/notifications",
-    "coordinators/updates", "shell/talker",
+    "coordinators/updates", "shell/talker", "nodes", "apps", "apps/nothing",
+    *(f"apps/talker/{tab}" for tab in ("", "logs", "file", "deployments", "domains", "backups")),
 )  # fmt: skip
 #: Where the coordinator answers other machines.
 API = f"127.0.0.1:{free_port()}"
@@ -116,8 +117,8 @@ def tab(dashboard: Dashboard) -> Iterator[Tab]:
         yield opened
 
 
-def button(page: Page, name: str) -> None:
-    page.get_by_role("button", name=name, exact=True).click()
+def menu(page: Page) -> Locator:
+    return page.get_by_role("navigation", name="StratoSwarm").get_by_role("link")
 
 
 def test_a_service_that_keeps_exiting_is_never_shown_as_well(world: World, tab: Tab) -> None:
@@ -150,7 +151,7 @@ def test_a_page_has_no_error_and_is_for_everybody(tab: Tab, where: str) -> None:
 
 
 def test_devices_can_be_read_as_a_table(tab: Tab) -> None:
-    page = tab.open("")
+    page = tab.open("nodes")
     button(page, "Table view")
     expect(page.get_by_role("row", name=re.compile("pi ready"))).to_be_visible()
     assert tab.findings() == []
@@ -175,7 +176,7 @@ def test_a_page_that_may_not_know_tokens_shows_the_command_that_makes_one(world:
 
 
 def test_the_keyboard_is_enough(tab: Tab) -> None:
-    page = tab.open("")
+    page = tab.open("nodes")
     card = page.get_by_role("link", name=re.compile("pi"))
     for _ in range(30):
         page.keyboard.press("Tab")
@@ -184,6 +185,7 @@ def test_the_keyboard_is_enough(tab: Tab) -> None:
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", name="pi", exact=True)).to_be_visible()
     page.keyboard.press("Tab")  # begins where the page does, behind the menu
+    page.keyboard.press("Tab")
     expect(page.get_by_role("button", name="Cordon", exact=True)).to_be_focused()
     page.keyboard.press("Enter")
     expect(page.get_by_role("button", name="Uncordon", exact=True)).to_be_visible()
@@ -206,7 +208,7 @@ def test_a_device_is_added_and_removed(world: World, tab: Tab) -> None:
     page.get_by_label("Number of devices").fill("5")
     expect(line).not_to_contain_text(command[-1])  # that one admits one
     assert world.view("cluster", "token", "ls")["items"][0]["max_uses"] == 5
-    tab.open("").get_by_role("link", name="shed").click()
+    tab.open("nodes").get_by_role("link", name="shed").click()
     button(page, "Remove ...")
     button(page, "Remove shed")
     expect(page.get_by_role("heading", name="Nodes 1")).to_be_visible()
@@ -314,7 +316,7 @@ def test_a_link_is_for_one_screen_which_is_offered_what_its_role_may(world: Worl
     with Site(browser, address).tab() as tab:
         page = tab.open("workloads/talker")
         newest(page.get_by_role("region", name="Logs"))
-        expect(page.get_by_role("navigation")).to_have_text("FleetAppsEventsMoreStorageCluster")
+        expect(menu(page)).to_have_text(["Overview", "Apps", "Nodes", "Storage", "Events", "Cluster"])
         expect(page.get_by_role("button", name=re.compile("Stop|Restart"))).to_have_count(0)
         tab.open("run")
         expect(page.get_by_role("heading", name="This page needs the role operator")).to_be_visible()
@@ -342,7 +344,7 @@ def test_without_a_websocket_the_page_gets_its_news_by_a_request(
     page.clock.install()
     page.add_init_script(socket)
     page.goto(dashboard.place)
-    page.get_by_role("navigation").wait_for()
+    menu(page).first.wait_for()
     page.clock.fast_forward(4000 if socket == MUTE_SOCKET else 0)
     expect(page.get_by_role("link", name=re.compile("pi")).first).to_be_visible()
     output = tab.open("workloads/talker").get_by_role("region", name="Logs")
@@ -387,9 +389,9 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
     made = world.stratoswarm_ok("users", "token", "lab", "--role", "operator", "--exec", "--on", "room=lab")
     token = next(word for word in made.split() if word.startswith("swarm_api_"))
     with Site(browser, f"https://{API}/#t={token}").tab() as tab:
-        page = tab.open("workloads")
+        page = tab.open("apps")
         expect(page.get_by_text("No apps yet")).to_be_visible()
-        expect(page.get_by_role("navigation").get_by_role("link")).to_have_text(["Fleet", "Apps"])
+        expect(menu(page)).to_have_text(["Overview", "Apps", "Nodes"])
         page = tab.open("nodes/pi")
         expect(page.get_by_text("room=lab")).to_be_visible()
         expect(page.get_by_role("button", name="Cordon", exact=True)).to_have_count(0)
@@ -478,7 +480,8 @@ def test_what_was_asked_for_is_in_words_and_its_command_can_be_pasted(world: Wor
 
 def test_a_port_is_published_and_opened_in_a_tab(world: World, tab: Tab) -> None:
     page, port = tab.open(""), free_port()
-    page.get_by_role("link", name="Run an app").click()
+    page.get_by_role("link", name="Deploy an app").click()
+    page.get_by_role("link", name="Image or command").click()
     page.get_by_label("Command", exact=True).first.check()
     page.get_by_role("textbox", name="Command").fill(f"exec python3 -m http.server {port} --bind 127.0.0.1")
     page.get_by_label("Port that the app listens on").fill(str(port))
@@ -498,11 +501,15 @@ def test_a_port_is_published_and_opened_in_a_tab(world: World, tab: Tab) -> None
 
 def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -> None:
     page, text = tab.open("run/file"), PASTED
-    box = page.get_by_role("textbox", name="A Compose file")
+    box = Editor(page)
     box.fill(text.replace("mode:", "mood:"))
+    expect(page.locator(".has-error")).to_contain_text(re.compile("mood: service.*did you mean mode"))
     button(page, "Check")
     button(page, "Line 5")
-    assert box.evaluate("box => box.value.slice(box.selectionStart, box.selectionEnd)") == "    mood: service"
+    assert box.box.evaluate("box => box.CodeMirror.getSelection()") == "    mood: service"
+    for key in ("Escape", "Tab"):
+        page.keyboard.press(key)
+    expect(page.get_by_text("Variables", exact=True)).to_be_focused()
     expect(page.get_by_role("button", name="Deploy")).to_have_count(0)
     for word, change in (("one", "new"), ("two", "changed")):
         box.fill(text.replace("WORD", word))
@@ -520,39 +527,39 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     expect(page.get_by_role("region", name="Logs").get_by_text("it says one")).to_have_count(2)
     page.reload()
     page.get_by_role("link", name="Edit").click()
-    expect(box).to_have_value(text.replace("WORD", "two"))
+    box.wait_for(text.replace("WORD", "two"))
     expect(page.get_by_role("row", name=re.compile("^sign"))).to_contain_text("files sign.txt")
     world.stratoswarm_ok("stop", "sign")
     tab.open("run/file")
     box.fill("docker run -p 80:80 nginx")
     button(page, "Check")
-    expect(box).to_have_value(re.compile('image: "nginx"'))
+    expect(box.box).to_contain_text('image: "nginx"')
     expect(page.get_by_role("alert")).to_contain_text("the node's join token did not allow docker")
     tab.errors.clear()
 
 
 def test_an_administrator_allows_a_privileged_service_by_a_checkbox(tab: Tab) -> None:
     page = tab.open("run/file")
-    box, allow = page.get_by_role("textbox", name="A Compose file"), page.get_by_label("Grant the privileges")
+    box, allow = Editor(page), page.get_by_label("Grant the privileges")
     box.fill("docker run --privileged --name hub nginx")
     button(page, "Check")
     expect(allow).not_to_be_checked()
     assert tab.findings() == []
     allow.check()
     expect(page.get_by_role("alert")).to_contain_text("no node can")
-    box.fill(box.input_value() + "\n")
+    box.fill(box.text + "\n")
     expect(allow).to_have_count(0)
     tab.errors.clear()
 
 
 def test_pasted_manifests_are_checked_and_stored(world: World, tab: Tab) -> None:
     page = tab.open("run/file")
-    page.get_by_role("textbox", name="A Compose file").fill(MANIFEST)
+    Editor(page).fill(MANIFEST)
     page.get_by_label("App name").fill("kube")
     button(page, "Check")
     expect(page.get_by_role("heading", name="What would change in kube")).to_be_visible()
     button(page, "Deploy")
-    expect(page.get_by_role("heading", name="Deployed kube")).to_be_visible()
+    expect(page.get_by_role("heading", name="The deployment of kube is waiting")).to_be_visible()
     stored = world.ask("/v1/namespaces/kube/objects")["items"]
     expect(tab.open("events/changes").get_by_text("Deployment web")).to_be_visible()
     assert [one["data"] for one in stored if one["kind"] == "ConfigMap"] == [{"word": "hello"}]
@@ -561,11 +568,11 @@ def test_pasted_manifests_are_checked_and_stored(world: World, tab: Tab) -> None
 
 def test_each_template_passes_its_check_and_a_dropped_file_fills_the_box(tab: Tab) -> None:
     page = tab.open("run/file")
-    box = page.get_by_role("textbox", name="A Compose file")
+    box = Editor(page)
     for number in range(page.locator("button.card").count()):
         page.locator("button.card").nth(number).click()
         files = page.evaluate_handle(DROPPED, [".env", "PASSWORD=secret"])
-        box.dispatch_event("drop", {"dataTransfer": files})
+        box.box.dispatch_event("drop", {"dataTransfer": files})
         expect(page.get_by_label("Variables in .env format")).to_have_value("PASSWORD=secret")
         with page.expect_response("**/translation") as answer:
             button(page, "Check")
@@ -579,9 +586,9 @@ def test_what_the_command_line_started_is_edited_as_a_file(world: World, tab: Ta
     world.stratoswarm_ok("run", *options.split(), "--", "sh", "-c", "echo $WORD; exec sleep 600")
     page = tab.open("workloads/edited")
     page.get_by_role("link", name="Edit").click()
-    box, row = page.get_by_role("textbox", name="A Compose file"), page.get_by_role("row", name="edited")
+    box, row = Editor(page), page.get_by_role("row", name="edited")
     expect(row).to_contain_text("unchanged")
-    box.fill(box.input_value().replace("one", "two"))
+    box.fill(box.text.replace("one", "two"))
     button(page, "Check")
     expect(row).to_contain_text("env WORD")
     button(page, "Deploy")
@@ -590,7 +597,7 @@ def test_what_the_command_line_started_is_edited_as_a_file(world: World, tab: Ta
     button(page, "Restart")
     eventually(lambda: world.workload("edited")["version"] == 3, "a restart")
     button(page, "Stop ...")
-    button(page, "Stop 1 app")
+    button(page, "Stop 1 workload")
     tab.open("events/changes")
     for words in (
         "root stopped edited.",
@@ -671,7 +678,7 @@ def test_a_failed_update_is_on_the_first_page_and_one_message(world: World, tab:
             lambda: any("The update of shop failed" in one.text for one in server.received), "the message"
         )
         page.get_by_role("link", name="The update of shop failed").click()
-        expect(page.get_by_role("region", name="Logs of version 2")).to_contain_text("no database")
+        expect(page.get_by_role("log", name="Logs of version 2")).to_contain_text("no database")
         assert "failed: " in world.stratoswarm_ok("update", "history", "shop")
         expect(tab.open("events").get_by_text("could not be updated")).to_be_visible()
         assert world.stratoswarm_ok("notify", "test") == "sent a test message to ntfy\n"
@@ -691,7 +698,7 @@ def test_a_phone_is_let_in_and_a_switch_shuts_it_out(world: World, browser: Brow
     button(page, "Create sign-in link")
     expect(page.get_by_role("img", name="QR code")).to_be_visible()
     with Site(browser, page.locator("code", has_text="#i=").inner_text()).tab() as phone:
-        expect(phone.page.get_by_role("link", name="pi")).to_be_visible()
+        expect(phone.page.locator(".card", has_text="pi")).to_be_visible()
         page.get_by_role("switch").click()
         button(page, "Turn off remote access")
         expect(page.get_by_role("switch")).not_to_be_checked()
@@ -813,7 +820,7 @@ def test_a_volume_is_backed_up_moved_removed_restored_and_recovered(world: World
 
 
 def test_a_search_has_several_words_and_is_kept_in_the_address(tab: Tab) -> None:
-    page = tab.open("")
+    page = tab.open("nodes")
     page.get_by_role("searchbox").wait_for()
     page.keyboard.press("/")
     page.keyboard.type("state:ready talker")
@@ -880,14 +887,17 @@ def test_a_page_goes_on_after_its_coordinator_was_away(world: World, tab: Tab) -
     page.get_by_role("link", name="talker").click()
     output = page.get_by_role("region", name="Logs")
     newest(output)
-    with tab.page.context.new_page() as other:
+    with tab.page.context.new_page() as other, tab.page.context.new_page() as first:
+        first.goto(page.url.partition("#")[0])
+        expect(first.get_by_role("heading", level=1)).to_contain_text("problem")
         other.goto(page.url.rpartition("/")[0])
         other.get_by_role("link", name="talker").click()
         other.get_by_role("link", name="Users").wait_for()
         assert world.coordinator is not None
         world.coordinator.kill()
         expect(page.get_by_role("status")).to_contain_text("No connection to the coordinator")
-        other.get_by_role("link", name="Apps").click()
+        expect(first.get_by_role("heading", level=1)).to_have_text("Status unknown")
+        other.go_back()
         expect(other.get_by_role("row", name=re.compile("talker"))).to_be_visible()
         other.reload()
         expect(other.get_by_role("heading", name="No connection")).to_be_visible()

@@ -24,8 +24,7 @@ from swarmlet.model.health import Reading
 from tests.bench import cluster
 from tests.bench.crowd import Crowd
 from tests.fakes.receivers import receiver
-from tests.integration.browser import Dashboard, Tab, chromium
-from tests.integration.dashboard.test_dashboard import button
+from tests.integration.browser import Dashboard, Editor, Tab, button, chromium
 from tests.integration.harness import Programs, World, eventually
 from tests.tiers.prove import BASE
 

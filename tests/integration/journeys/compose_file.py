@@ -14,10 +14,7 @@ def compose_file(document: Object, data: str) -> Object:
 
 
 def _service(fields: Object, data: str) -> Object:
-    constraints = (
-        one.replace("label.", "node.labels.").replace("name==", "node.hostname==")
-        for one in fields["constraints"]
-    )
+    constraints = (one.replace("name==", "node.hostname==") for one in fields["constraints"])
     service = {
         "image": fields["image"],
         "command": _escaped(fields["command"]),

@@ -76,7 +76,7 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a manifest has no such keys": (("kubectl",), NEW),
     "the last release has neither": (("upgrade",), NEW),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
-    "the dashboard does not remove whole apps": (("dashboard",), ("remove",)),
+    "the browser's own tests remove whole apps": (("dashboard",), ("remove",)),
 }  # fmt: skip
 
 

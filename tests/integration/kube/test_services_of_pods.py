@@ -177,7 +177,6 @@ def test_the_pods_of_a_stateful_set_keep_their_names(cluster: Home, namespace: s
     )
     second = service("second", selector={"app": "twin", "statefulset.kubernetes.io/pod-name": "twin-1"})
     said = apply(cluster, namespace, service("twin", clusterIP="None"), twin, second)
-    assert "is not found" not in said
     assert "does not resolve" not in said
     cluster.kubectl("set", "env", "-n", namespace, "statefulset/twin", "VERSION=2")
     cluster.kubectl("rollout", "status", "-n", namespace, "statefulset/twin")

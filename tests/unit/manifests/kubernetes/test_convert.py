@@ -409,7 +409,7 @@ def test_without_limits_a_pod_keeps_only_its_gpus() -> None:
 def test_a_pod_that_gets_another_name_than_kubectl_shows_is_warned_of() -> None:
     named = "env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]"
     (warning,) = converted(workload(container=named)).warnings
-    assert warning.text.startswith("is web in all pods, without a number")
+    assert warning.text.startswith("has the same value (web) in every pod")
     assert only(workload(container=named, kind="StatefulSet")).env["POD"] == "web-0"
 
 
