@@ -99,9 +99,9 @@ PROOFS = {
         around=_ENGINES_WITH_BASE,
     ),
     "page": Proof(
-        "the dashboard works from the first minute to 305 nodes; PICTURES=DIR keeps screenshots",
-        (*_IMAGES, "chromium"),
-        ("programs", "base"),
+        "the dashboard serves an app's whole life, and 305 nodes; PICTURES=DIR keeps screenshots",
+        (*_IMAGES, "chromium", "micromamba", "nft"),
+        ("programs", "base", "caddy", "restic"),
         around=_ENGINES_WITH_BASE,
     ),
     "compose": Proof(

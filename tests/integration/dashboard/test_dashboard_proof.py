@@ -34,7 +34,7 @@ pytestmark = [
 ]
 
 EMPTY = (
-    "", "workloads", "run", "run/file", "events", "events/changes", "events/notifications", "storage",
+    "", "apps", "nodes", "workloads", "run", "run/file", "events", "events/changes", "events/notifications", "storage",
     "storage/images", "storage/secrets", "add", "waiting", "people", "coordinators", "coordinators/updates",
 )  # fmt: skip
 IMAGES = {
@@ -94,7 +94,7 @@ def look(tab: Tab, stage: str, *pages: str) -> None:
         page = tab.page if where is None else tab.open(where)
         expect(page.locator(".loading")).to_have_count(0)
         page.wait_for_timeout(1000)
-        for width, scheme in product((360, 1400), ("dark", "light")):
+        for width, scheme in product((390, 1400), ("dark", "light")):
             page.emulate_media(color_scheme=scheme)
             page.set_viewport_size({"width": width, "height": 900 if width > 400 else 740})
             if folder := os.environ.get("PICTURES"):
@@ -128,15 +128,15 @@ def first_minute(tab: Tab) -> None:
 
 def application(world: World, tab: Tab, received: list) -> None:
     page = tab.open("run/file")
-    box = page.get_by_role("textbox", name="A Compose file")
+    box = Editor(page)
 
-    def deploy(text: str) -> None:
+    def deploy(text: str, result: str = "Deployed photos") -> None:
         box.fill(text)
         button(page, "Check")
         page.get_by_role("button", name="Deploy").wait_for()
         look(tab, "checked")
         button(page, "Deploy")
-        expect(page.get_by_role("heading", name="Deployed photos")).to_be_visible(timeout=120_000)
+        expect(page.get_by_role("heading", name=result)).to_be_visible(timeout=120_000)
 
     def shows(title: str) -> None:
         eventually(lambda: world.workload("photos%2Fweb")["running"], "web", 90)
@@ -153,7 +153,7 @@ def application(world: World, tab: Tab, received: list) -> None:
     shows("Holidays 1")
     web = f"workloads/{world.workload('photos%2Fweb')['workload_id']}"
     tab.open(web).get_by_role("link", name="Edit").click()
-    expect(box).to_have_value(COMPOSE)
+    box.wait_for(COMPOSE)
     deploy(COMPOSE.replace("Holidays", "Winter"))
     shows("Winter 2")
     tab.open("storage")
@@ -173,20 +173,20 @@ def application(world: World, tab: Tab, received: list) -> None:
     shows("Winter 3")  # the version and the count of the backup, and one start
     page.get_by_role("link", name="Edit").click()
     expect(page.get_by_role("button", name="Deploy")).to_be_visible()
-    deploy(COMPOSE.replace("photos:1", "photos:2"))
+    deploy(COMPOSE.replace("photos:1", "photos:2"), "The deployment of photos failed")
     began = time.monotonic()
     expect(tab.open("").get_by_text(re.compile("The update of .*web failed"))).to_be_visible(timeout=120_000)
     shown = time.monotonic() - began
     eventually(lambda: any("The update of" in one.text for one in received), "the message")
     print(f"a failed update: shown after {shown:.1f} s, received after {time.monotonic() - began:.1f} s")
     page.get_by_role("link", name="Logs").click()
-    expect(page.get_by_role("region", name="Logs of version 5")).to_contain_text("cannot open the database")
+    expect(page.get_by_role("log", name="Logs of version 5")).to_contain_text("cannot open the database")
     page.get_by_role("link", name="Shell", exact=True).click()
     expect(page.get_by_label("Terminal input")).to_be_focused()
     page.keyboard.type("redis-cli -h db get starts; ls --color /\n")
     expect(page.locator(".xterm-rows")).to_contain_text("usr")
     look(tab, "shell")
-    look(tab, "six", *EMPTY, web, "nodes/pi-garden")
+    look(tab, "six", *EMPTY, web, "nodes/pi-garden", "apps/photos")
 
 
 def hourly_cost(tab: Tab, crowd: Crowd) -> int:
@@ -226,7 +226,7 @@ def outage(world: World, tab: Tab, received: list) -> None:
         print(
             f"97 devices: one row after {shown:.1f} s, at the receiver after {time.monotonic() - began:.1f} s"
         )
-        look(tab, "many", "", "?table=1", "events", "coordinators/updates")
+        look(tab, "many", "", "nodes", "nodes?table=1", "events", "coordinators/updates")
         about_devices = [one.text for one in received[before:] if "nodes" in one.text or "device" in one.text]
         assert [json.loads(text)["title"] for text in about_devices] == ["home: 97 nodes are down"]
     finally:

@@ -22,7 +22,7 @@ from tests.fakes.images import shell_tar
 from tests.fakes.receivers import receiver
 from tests.integration import own_engines as own
 from tests.integration.asking import requested
-from tests.integration.harness import Running, eventually
+from tests.integration.harness import Programs, Running, eventually
 from tests.integration.home import Home, home_in
 
 KEYS = {"AWS_ACCESS_KEY_ID": "home", "AWS_SECRET_ACCESS_KEY": "key-of-the-'bucket"}
@@ -188,9 +188,11 @@ class Estate:
 
 
 @contextlib.contextmanager
-def estate_in(directory: Path) -> Iterator[Estate]:
+def estate_in(directory: Path, programs: Programs | None = None) -> Iterator[Estate]:
     own.lacking("dockerd")
     tools()
     with home_in(directory) as home, contextlib.ExitStack() as stack:
+        if programs:
+            home.forks, home.of_cluster, home.of_devices = False, programs, programs
         home.start_cluster()
         yield Estate(home, stack)

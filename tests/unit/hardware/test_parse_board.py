@@ -156,9 +156,7 @@ def test_a_container_that_is_a_part_of_a_machine_is_judged_by_its_size():
 
 def test_a_board_that_its_container_hides_is_known_by_its_processor():
     signs = Signs(cpu="ARM Cortex-A55 + ARM Cortex-A76", container=True)
-    assert judge(signs) == DeviceKind(
-        "board", "its CPU is typical of single-board computers"
-    )
+    assert judge(signs) == DeviceKind("board", "its CPU is typical of single-board computers")
     assert device_type(signs._replace(cpu="ARM Neoverse-N1")) == "container"
 
 

@@ -44,7 +44,7 @@ function resultOf(parts, isCurrent) {
   if (parts.some(({ version }) => version.failure)) return html`<${State} of="failed" />`;
   const current = parts.filter(({ version }) => version.is_current);
   if (current.some(({ workload }) => workload.update && workload.update.phase !== "settled")) return html`<${State} of="updating" words="in progress" />`;
-  return html`<${State} of=${isCurrent ? "scheduled" : "idle"} words=${isCurrent ? "current" : "replaced"} />`;
+  return html`<${State} of=${isCurrent ? "updating" : "idle"} words=${isCurrent ? "current" : "replaced"} isPlain />`;
 }
 
 /** @param {{ app: App }} props */

@@ -41,7 +41,7 @@ export function Domains({ app }) {
     ${confirmation}
     <div>${published.length > 0 && html`<h2>Published ports</h2><${Table} name="Published ports" columns=${["Service", "Ports", "Address"]}>
       ${published.map((one) => html`<tr key=${one.workload_id}><th scope="row">${ownName(one)}</th>
-        ${cell("Ports", one.spec.ports?.filter((port) => port.publish).map((port) => `${port.publish} → ${port.port || one.spec.port || "any"}`).join(", "))}
+        ${cell("Ports", one.spec.ports?.filter((port) => port.publish).map((port) => [port.publish, port.port || one.spec.port].filter(Boolean).join(" → ")).join(", "))}
         ${cell("Address", html`<span class="tools"><${Links} of=${{ ...one, links: one.links?.filter(({ url }) => /:\d+$/.test(url)) }} /></span>`)}</tr>`)}<//>`}</div>`;
 }
 
@@ -101,7 +101,7 @@ function TurnOn({ again, isOn }) {
     task.run("Starting the proxy ...", async () => { await ask("POST", "/v1/domains/proxy", { ...Object.fromEntries(given), grant_ports: true }); again(); });
   };
   return html`<form class="fields" aria-label="Turn on domains" onSubmit=${submit}>
-      <label>Node that receives ports 80 and 443 <select name="node" required>
+      <label>Node for ports 80 and 443 <select name="node" required>
         ${names.map((name) => html`<option key=${name} value=${name} defaultSelected=${name === local[0]}>${name}</option>`)}</select></label>
       <label>Email for certificate notices <input name="email" type="email" placeholder="optional" /></label>
       <label>Path of Caddy on the node <input name="program" placeholder="only without Docker" ...${PLAIN} /></label>

@@ -15,7 +15,7 @@ const SHOWN_LINES = 100;
 const HOUR_MS = 3600000;
 const GROUPS = { class: (node) => node.node_class, state: (node) => stateName(mood(node)), version: (node) => node.version };
 
-export function Devices({ nodes: rows, work, problems, query, isPage }) {
+export function Devices({ nodes: rows, work, problems, query, isPage, children }) {
   const may = useMay();
   const nodes = [...rows.values()].sort((a, b) => inOrder(a.name, b.name));
   const isMap = nodes.length > MOST_CARDS;
@@ -50,7 +50,7 @@ export function Devices({ nodes: rows, work, problems, query, isPage }) {
         ${by && html`<${isPage ? "h2" : "h3"} class="group">${name} <span class="quiet">${some.length}</span><//>`}
         <${query.table ? Lines : isMap ? Cells : Cards} nodes=${some} name=${name} ticked=${ticked} tick=${tick}
           hasLines=${nodes.length <= MOST_LINES} /></div>`)}</div>
-  </section>`;
+    ${children}</section>`;
 }
 
 /** Returns what gives the text in which a device is searched: its facts, ailments, work and problems. */

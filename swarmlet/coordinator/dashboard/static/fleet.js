@@ -50,6 +50,9 @@ export function Fleet({ query }) {
     : open.length ? [counted(open.length, "problem"), open.some((one) => one.is_critical) ? "bad" : "warn", "triangle-alert"]
     : nodes.size ? ["No problems", "good", "circle-check"] : ["Welcome"];
   const isEmpty = work.length === 0 && !apps?.length;
+  // The events fill the shorter column: two cards of nodes are as high as two apps, and a row of the map has about 16 nodes.
+  const isLeft = Math.min(apps?.length || 0, SHOWN_APPS) <= (nodes.size > MOST_CARDS ? nodes.size / 32 : nodes.size);
+  const events = may("viewer", true) && !isEmpty && html`<${RecentEvents} />`;
   return html`<div class="heading"><h1 aria-live="polite">${icon && html`<span class=${tone}><${Icon} name=${icon} /></span>`}${title}</h1>
       ${may("operator") && html`<${DeployButton} />`}</div>
     <div><${Failure} why=${noProblems} /><${JoinRequests} /><${Problems} list=${problems} /></div>
@@ -60,8 +63,8 @@ export function Fleet({ query }) {
         <div class="heading"><h2 id="apps">Apps <span class="quiet">${apps?.length}</span></h2><a href="#/workloads">Services and tasks</a></div>
         ${noApps ? html`<${NoApps} why=${noApps} />` : apps.length ? html`<${AppRows} list=${apps} most=${SHOWN_APPS} />`
     : html`<p class="panel quiet">Only tasks are running</p>`}
-        ${may("viewer", true) && html`<${RecentEvents} />`}</section>`}
-      ${nodes.size > 0 && html`<${Devices} nodes=${nodes} work=${work} problems=${problems} query=${query} />`}
+        ${isLeft && events}</section>`}
+      ${nodes.size > 0 && html`<${Devices} nodes=${nodes} work=${work} problems=${problems} query=${query}>${!isLeft && events}<//>`}
     </div>`;
 }
 
