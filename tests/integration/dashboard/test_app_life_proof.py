@@ -13,7 +13,6 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-
 import pytest
 
 pytest.importorskip("playwright", reason="playwright is not installed")

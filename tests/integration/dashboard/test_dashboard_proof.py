@@ -34,8 +34,9 @@ pytestmark = [
 ]
 
 EMPTY = (
-    "", "apps", "nodes", "workloads", "run", "run/file", "events", "events/changes", "events/notifications", "storage",
-    "storage/images", "storage/secrets", "add", "waiting", "people", "coordinators", "coordinators/updates",
+    "", "apps", "nodes", "workloads", "run", "run/file", "events", "events/changes", "events/notifications",
+    "storage", "storage/images", "storage/secrets", "add", "waiting", "people", "coordinators",
+    "coordinators/updates",
 )  # fmt: skip
 IMAGES = {
     "nginx:1.27": 'RUN echo "<h1>Welcome to nginx!</h1>" >/var/www/index.html'
