@@ -24,9 +24,9 @@ A condition is a problem with a node, such as a full disk. `stratoswarm nodes ls
 node's state, and `stratoswarm nodes inspect` explains them. For more detail, run `swarmlet health` on the
 node.
 
-Workloads keep running on a node that has a condition. Some conditions make the cluster move services away,
-but only those whose new replica can start before the old one stops. A service does not move back
-automatically.
+Workloads keep running on a node that has a condition. Some conditions, such as `hot`, make the cluster move
+services to other nodes. It moves a service only if the new replica can start before the old one stops. A
+service does not move back automatically.
 """
 
 _INTRODUCTION = """\
@@ -187,8 +187,8 @@ find the group of the container engine's socket. It then switches permanently to
   [published ports below 1024](../concepts/ports.md#ports-below-1024).
 - If you start the container with `--user 1234`, that user must own `/data` and the token file. To use the
   engine's socket, also pass its group with `--group-add`.
-- If the data directory is in memory or is not a volume, the agent warns you at every start and in
-  `swarmlet status`.
+- If the data directory is in memory or is not a volume, the node can lose its identity. The agent warns you
+  about this at every start and in `swarmlet status`.
 
 The agent's image uses `swarmlet health` as its health check:
 
@@ -216,9 +216,10 @@ You can start, stop or upgrade the container engine while the agent is running. 
 seconds, and places any waiting workloads. To switch to a different engine after the agent has used one,
 restart the agent. If the agent cannot use an engine, `swarmlet status` shows why.
 
-If the engine's API is newer than 1.51 (Docker 28.5), the agent uses API version 1.51. If the engine no longer
-supports 1.51, the agent uses the oldest version that the engine does support. `swarmlet doctor`, the agent's
-startup output and `stratoswarm why` report this, and also report an engine that is too old.
+The agent is tested with Docker's API up to version 1.51 (Docker 28.5), and uses that version with newer
+engines too. If an engine no longer supports 1.51, the agent uses the oldest version that the engine does
+support. `swarmlet doctor`, the agent's startup output and `stratoswarm why` report this, and also report an
+engine that is too old.
 
 **User.** A container runs as the user that its image specifies. If that user is root, or the image specifies
 none, the result depends on the node:
@@ -252,15 +253,16 @@ disk and deleted with the container. They count towards `SWARM_MAX_STORAGE_GB`, 
 that exceeds that limit. `/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory.
 
 If a container is not allowed to start as root, its user becomes the owner of the image's empty directories
-under `/var` and under the working directory.
+under `/var` and under the working directory, so that the program can write to them.
 
 With `isolation: strict` or `container: {read_only: true}`, a container can write only to its volumes, `/tmp`,
 `/run`, and the image's empty directories under `/var` and the working directory. Apart from the volumes,
 these directories are then in memory and hold 64 MB each.
 
 **Processes.** A container can have up to 4096 processes and threads, or 256 with `isolation: strict`. To
-change the limit, set `container: {pids: 6000}`, for example. A container never gets more than a quarter of
-the node's own limit, which works out to 8192, or 2048 on a node with 1 GB of memory.
+change the limit, set `container: {pids: 6000}`, for example. Whatever you set, a container never gets more
+than a quarter of the kernel's limit on threads. That caps it at 8192, or at 2048 on a node with 1 GB of
+memory.
 
 **SELinux**, which Fedora and RHEL use, lets containers open only files that are labelled for containers.
 Volumes and secrets are labelled automatically, but the agent never changes the labels of your own files:
@@ -283,7 +285,8 @@ the cluster, and pulls other missing images from their registries. If the connec
 the node retries at intervals of up to five minutes, and `stratoswarm ps` shows the reason. If the registry
 does not have the image or denies access, the workload fails immediately.
 
-If you use Podman, also install `catatonit`. Without it, a program may ignore the stop signal.
+If you use Podman, also install `catatonit`, the init process that Podman runs in containers. Without it, a
+container's program may ignore the stop signal.
 
 Containers keep running while Podman restarts, and while Docker restarts if you enable `live-restore`.
 `stratoswarm logs` includes what they logged during the restart.
@@ -301,7 +304,7 @@ node, and the last column shows what happens without that support.
 | Its own user, if the agent runs as root. The user has a name such as `swarmlet-47365`, because ssh and git need one | A private copy of `/etc/passwd` and `/etc/group`, if the agent can create private mounts. After a second, the agent also adds a user record in `/run/userdb`, so that `ps` shows the name | The agent only adds the record in `/run/userdb`, which needs systemd 249 or later with `libnss-systemd`. Without those, the name is only in `$USER` and `$LOGNAME` |
 | Its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which are removed when it exits | Private mounts, if the agent runs as root or the kernel allows unprivileged user namespaces | The workload gets only `$TMPDIR`, and the locks of Python's `multiprocessing` do not work. This applies in most containers, under the systemd units from `deploy/` and `--at-boot`, and on Ubuntu 24.04 if the agent is not root |
 | The memory that it requested, or else all the memory that the node allows workloads | A cgroup, which limits all the workload's processes together | Each process is limited separately. Every few seconds, the agent also measures the total, including the total of all processes and containers, and kills the replica that has exceeded the limit |
-| The CPU time that it requested, or else all that the node allows workloads | A cgroup | The agent briefly pauses the workload whenever it has used up its share (shown as `pauses`) |
+| The CPU time that it requested, or else all that the node allows workloads | A cgroup | The agent briefly pauses the workload whenever it has used up its share (`enforcement` then shows `pauses`) |
 | Up to 256 processes and threads. If the workload fails because it needs more, `stratoswarm inspect` tells you | A cgroup | The limit is set on the workload's user, if the agent runs as root |
 | The disk space that the node allows all workloads together | The kernel limits the size of each file. The agent adds up all files, and checks more often while they grow quickly | |
 
@@ -313,23 +316,26 @@ To see which parts of the sandbox a node supports, run `swarmlet profile-hardwar
 - Before Linux 5.19, as on Ubuntu 22.04, a program cannot rename a file into another directory, even within
   its sandbox. The call fails with `EXDEV`, and `mv` copies the file instead.
 
-Workloads cannot use the agent's own ports. If the agent is not root, files that belong to root appear to
-workloads to belong to `nobody`.
+The agent does not serve workloads on its own [ports](#ports), such as its local API on port 8080.
+
+If the agent is not root, a process workload sees root's files as belonging to `nobody`.
 
 If the agent runs as root and may configure the machine's network, it also adds a routing rule that blocks
 process workloads from cloud metadata services. `ip rule` shows the rule.
 
-Containers with `isolation: strict` are blocked from metadata services in the same way. They use the engine
-network `swarmlet-strict`, whose bridge is `swarmlet0`; with Podman 4 or later, each gets its own network.
-Other containers use a bridge without the routing rule, and can reach metadata services.
+A routing rule also blocks containers with `isolation: strict` from cloud metadata services, under the same
+conditions. They use the engine network `swarmlet-strict`, whose bridge is `swarmlet0`; with Podman 4 or
+later, each gets its own network. Other containers use a bridge without the routing rule, and can reach
+metadata services.
 """
 
 _CLASSES = """\
 ## Node classes
 
 Each node has a class, which depends on the kind of device and, for some kinds, on its size. The first
-matching row in this table applies. A node with a GPU also suits `gpu_compute`. To see a node's class and the
-reason for it, run `swarmlet profile-hardware`.
+matching row in this table applies. The column *suits* lists the kinds of work that such a node is good for; a
+node with a GPU also suits `gpu_compute`. To see a node's class and the reason for it, run
+`swarmlet profile-hardware`.
 
 If the agent runs in a container, the container's CPU and memory limits count as the node's size, except on
 known boards such as a Raspberry Pi.
@@ -443,8 +449,8 @@ def classes_table() -> str:
         cells = (kinds_text(rule), least_text(rule), rule.node_class, ", ".join(rule.suitability))
         lines.append("| " + " | ".join(cells) + " |")
     names = ", ".join(f"`{name}`" for name in NODE_CLASSES)
-    lines += ["", "A device about which nothing is known is Edge."]
-    lines += ["", f"A token's `--node-type` takes these names in any case: {names}.", ""]
+    lines += ["", "If the agent can detect nothing about a device, its class is `Edge`."]
+    lines += ["", f"A token's `--node-type` takes these names, ignoring case: {names}.", ""]
     return "\n".join(lines)
 
 
