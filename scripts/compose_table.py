@@ -38,4 +38,4 @@ def _written(row: Difference) -> str:
 
 def _marked(text: str) -> str:
     """Return a text with the parts between two spaces as code."""
-    return re.sub(r"  (.+?)(,?)(  |\Z)", r" `\1`\2 ", text.replace("{}", "them")).strip()
+    return re.sub(r"  (.+?)(,?)(  |\Z)", r" `\1`\2 ", text.replace("{}", "…")).strip()

@@ -246,8 +246,8 @@ class Difference(enum.Enum):
         _NOT + "services do not get their own address in your LAN; publish their ports instead"
     )
     EXTERNAL = "networks.external", "", (
-        "connects only to the TCP ports of other apps in the cluster that use the same network (as  "
-        "external  or by  name), not to Docker containers outside the cluster"
+        "connects only to the TCP ports of other apps in the cluster that use the same network, as  "
+        "external  or by  name,  and not to Docker containers outside the cluster"
     )
     EXTERNAL_LINKS = "", "", _NOT + (
         "to connect the two services, put both into the same  external  network"
