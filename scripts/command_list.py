@@ -12,17 +12,18 @@ from swarmlet.cli.parser import Parser, _subparsers
 #: Options of every command, which stand once at the top of the page.
 _COMMON = {"--help", "--no-color", "--quiet", "--debug", "--config", "--data-dir", "--context"}
 _HEAD = """# Commands
-Made from the programs' own parsers by `make docs`. `stratoswarm` runs and steers a cluster, `swarmlet` is the
-agent on a device.
+This page lists the commands of both programs: `stratoswarm` runs and manages a cluster, and `swarmlet` is the
+agent on a device. It is generated from the programs by `make docs`.
 
 Every command takes `--help`, `--quiet` (`-q`, prints only data and errors), `--no-color` and `--debug`.
-Commands for a cluster also take `--context NAME` (one of `stratoswarm context ls`), `--data-dir DIR` and
-`--config FILE`. [Settings](operations.md) are options of `up`, `cluster start`, `join` and `run`.
+Commands for a cluster also take `--context NAME` (a name from `stratoswarm context ls`), `--data-dir DIR` and
+`--config FILE`. You can pass [settings](operations.md) as flags to the commands that start a coordinator or
+agent: `stratoswarm up`, `stratoswarm cluster start`, `swarmlet join` and `swarmlet run`.
 
 ## Completion
-The Tab key completes commands, options and values from a fixed list, but no names of the cluster,
-after you add one line to the shell's start file.
-For the agent write `swarmlet` in its place.
+To turn on Tab completion, add the line below to your shell's startup file. For the agent, add the same line
+with `swarmlet` instead of `stratoswarm`. Tab then completes commands, options and fixed choices, but not
+names from your cluster, such as those of nodes or workloads.
 
 | file | line |
 |---|---|

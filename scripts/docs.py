@@ -37,9 +37,9 @@ def errors() -> str:
     lines = [
         "# Errors",
         "",
-        "Made from `swarmlet/errors.py` by `make docs`. Every failure has one code, the same in CLI, API and",
-        "logs, and says what failed, what stayed unchanged and what to do next. Python programs",
-        "find the names in `swarmlet.errors`.",
+        "Every error has a code, such as `SWL-500`, which is the same on the command line, in the API and in",
+        "logs. Its message says what failed, what stayed unchanged and what to do next. In Python, import",
+        "the codes from `swarmlet.errors`. `make docs` generates this page from `swarmlet/errors.py`.",
         "",
         "| exit code | meaning |",
         "|---|---|",

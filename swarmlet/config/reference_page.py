@@ -105,7 +105,8 @@ The agent uses port 8080 for its local API, which can conflict with a workload:
 - **On the node that `stratoswarm up` starts**, the agent moves to another port if a workload publishes 8080
   or listens on it, unless you set the agent's port yourself. `swarmlet status` shows the new port.
 - **On any other node**, the agent keeps 8080. If you publish `8080:80`, the port opens on the coordinator's
-  machine, but not on that node.
+  machine as usual, but that node cannot [open it too](../concepts/ports.md#open-the-port-on-the-node-too). To
+  free the port, set `SWARM_API_PORT` on the node.
 
 If the agent runs in a container on a bridge network, you cannot publish its port 8080, because it listens
 only on the container's loopback address. Run `docker exec swarmlet /swarmlet health` instead, or use
@@ -252,8 +253,9 @@ command such as `stratoswarm nodes grant NODE --allow host-network`.
 disk and deleted with the container. They count towards `SWARM_MAX_STORAGE_GB`, and the node stops a container
 that exceeds that limit. `/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory.
 
-If a container is not allowed to start as root, its user becomes the owner of the image's empty directories
-under `/var` and under the working directory, so that the program can write to them.
+If a container is not allowed to start as root, the node makes some of the image's directories writable by
+giving them to the container's user. These are the empty directories under `/var` and under the working
+directory.
 
 With `isolation: strict` or `container: {read_only: true}`, a container can write only to its volumes, `/tmp`,
 `/run`, and the image's empty directories under `/var` and the working directory. Apart from the volumes,
@@ -261,8 +263,8 @@ these directories are then in memory and hold 64 MB each.
 
 **Processes.** A container can have up to 4096 processes and threads, or 256 with `isolation: strict`. To
 change the limit, set `container: {pids: 6000}`, for example. Whatever you set, a container never gets more
-than a quarter of the kernel's limit on threads. That caps it at 8192, or at 2048 on a node with 1 GB of
-memory.
+than a quarter of the kernel's limit on threads, which depends on the node's memory. The maximum is about 2048
+per GB of memory, and never more than 8192.
 
 **SELinux**, which Fedora and RHEL use, lets containers open only files that are labelled for containers.
 Volumes and secrets are labelled automatically, but the agent never changes the labels of your own files:
@@ -277,8 +279,8 @@ If a container fails for lack of permissions, `stratoswarm ps` suggests a fix.
 
 **A 32-bit system on a 64-bit kernel**, such as the 32-bit Raspberry Pi OS on a Pi 4 or 5, runs only 32-bit
 images (`linux/arm/v7`). For a Compose service with `build:`, `deploy` builds a 32-bit image for such a node.
-An `arch` constraint on a container matches the container engine's architecture. `swarmlet doctor` tells you
-if a node has such a system.
+For a container workload, an `arch` constraint is compared with the architecture of the container engine (here
+32-bit), not that of the kernel. `swarmlet doctor` tells you if a node has such a system.
 
 **Images.** A node gets the images that you [pushed](../guides/images.md#use-images-without-a-registry) from
 the cluster, and pulls other missing images from their registries. If the connection or the registry fails,
@@ -316,17 +318,18 @@ To see which parts of the sandbox a node supports, run `swarmlet profile-hardwar
 - Before Linux 5.19, as on Ubuntu 22.04, a program cannot rename a file into another directory, even within
   its sandbox. The call fails with `EXDEV`, and `mv` copies the file instead.
 
-The agent does not serve workloads on its own [ports](#ports), such as its local API on port 8080.
+Workloads cannot query the agent: it refuses their connections to its own [ports](#ports), such as its local
+API on port 8080.
 
 If the agent is not root, a process workload sees root's files as belonging to `nobody`.
 
 If the agent runs as root and may configure the machine's network, it also adds a routing rule that blocks
 process workloads from cloud metadata services. `ip rule` shows the rule.
 
-A routing rule also blocks containers with `isolation: strict` from cloud metadata services, under the same
-conditions. They use the engine network `swarmlet-strict`, whose bridge is `swarmlet0`; with Podman 4 or
-later, each gets its own network. Other containers use a bridge without the routing rule, and can reach
-metadata services.
+If the agent runs as root and may configure the machine's network, a routing rule also blocks containers with
+`isolation: strict` from cloud metadata services. These containers use the engine network `swarmlet-strict`,
+whose bridge is `swarmlet0`; with Podman 4 or later, each gets its own network. Other containers use a bridge
+without the routing rule, and can reach metadata services.
 """
 
 _CLASSES = """\

@@ -13,10 +13,13 @@ from tests.bench.measure import FLOOR, Figure
 
 _HEAD = """# Benchmarks
 
-Written by `make bench`; do not edit. It measures the one-file programs and the image; *by pip* is the same
-version in an environment of the system's Python. Every peer ran on the same machine in the same run, and the
-load shares that machine. Figures are medians. A ratio is ours by the peer's; a range behind it says that
-it did not stand within a tenth. A bar is what the design asks for, and a miss is written down as one.
+Written by `make bench`; do not edit. *Measured* is the result for Swarmlet's single-file programs or its
+image, and *by pip* is the result for the same version installed with the system's Python. A *peer* is another
+tool that does the same job. Every peer ran on the same machine in the same run, and so did the programs that
+generate the load. Figures are medians.
+
+The *ratio* is Swarmlet's figure divided by the peer's. A range follows it if the ratio is uncertain by more
+than 10%. The *bar* is the target that the design sets, and every missed target is listed.
 """
 #: The beginnings of the figures that people ask for first.
 FIRST = (
