@@ -7,7 +7,7 @@ import msgspec
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
-from swarmlet.model.spec import PathFromRoot, limits
+from swarmlet.model.spec import Called, PathFromRoot, PortNumber, limits
 
 _Text = Annotated[str, limits(max_length=1024 * 1024, private=True)]
 
@@ -80,3 +80,48 @@ class FileView(View, frozen=True, kw_only=True):
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""
         return "FileView(...)"
+
+
+class DomainEdit(msgspec.Struct, frozen=True, kw_only=True):
+    """A domain of a service; ``port`` is that of the program."""
+
+    name: Annotated[str, limits(min_length=1, max_length=254)]
+    path: Annotated[str, limits(max_length=512)] = "/"
+    port: PortNumber | None = None
+
+
+class ScheduleEdit(msgspec.Struct, frozen=True, kw_only=True):
+    """The whole backup schedule of an app; a field that is left out or empty gets its default."""
+
+    schedule: Annotated[str, limits(min_length=1, max_length=256)]
+    timezone: Annotated[str, limits(max_length=64)] = ""
+    folder: Called
+    node: Annotated[str, limits(max_length=63)] = ""
+    keep: Annotated[int, limits(ge=1, le=1000)] | None = None
+
+
+class EditRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/deployments/edit``: a text, and one change of it.
+
+    ``add_domain`` and ``remove_domain`` need the ``service``. A ``backup`` of ``null`` removes the schedule.
+    """
+
+    text: _Text
+    service: Annotated[str, limits(max_length=255)] = ""
+    add_domain: DomainEdit | msgspec.UnsetType = msgspec.UNSET
+    remove_domain: DomainEdit | msgspec.UnsetType = msgspec.UNSET
+    backup: ScheduleEdit | msgspec.UnsetType | None = msgspec.UNSET
+
+    def __repr__(self) -> str:
+        """Return no part of the text, which may have passwords."""
+        return "EditRequest(...)"
+
+
+class EditedView(View, frozen=True, kw_only=True):
+    """The text with the change. Nothing was stored or deployed."""
+
+    text: str
+
+    def __repr__(self) -> str:
+        """Return no part of the text, which may have passwords."""
+        return "EditedView(...)"

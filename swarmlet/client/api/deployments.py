@@ -13,7 +13,7 @@ from swarmlet.model.responses import View
 from swarmlet.model.uploads import ContentView, InterpreterList
 
 if TYPE_CHECKING:
-    from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
+    from swarmlet.model.pasted_file import EditedView, EditRequest, FileView, PastedFile, TranslationView
     from swarmlet.model.requests import DeployRequest
     from swarmlet.model.workload_requests import SubmitRequest
 
@@ -56,6 +56,12 @@ class DeploymentsRoutes(Routes):
         from swarmlet.model.pasted_file import TranslationView  # noqa: PLC0415 - no command needs it
 
         return self._transport.change(TranslationView, "POST", "/v1/deployments/translation", pasted)
+
+    def edit(self, request: EditRequest) -> EditedView:
+        """Return the text of a file with another domain or backup schedule; nothing is deployed."""
+        from swarmlet.model.pasted_file import EditedView  # noqa: PLC0415 - no command needs it
+
+        return self._transport.change(EditedView, "POST", "/v1/deployments/edit", request)
 
     def fetch_images(self, request: DeployRequest) -> Iterator[bytes]:
         """Let nodes fetch a deployment's images; yield their progress, one JSON object to a line."""

@@ -73,7 +73,7 @@ from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 from swarmlet.model.notifications import ReceiverList, ReceiverRequest, ReceiverView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
 from swarmlet.model.offsite import DownloadRequest, OffsiteRequest, OffsiteView
-from swarmlet.model.pasted_file import FileView, PastedFile, TranslationView
+from swarmlet.model.pasted_file import EditedView, EditRequest, FileView, PastedFile, TranslationView
 from swarmlet.model.people import (
     ApiPortRequest,
     ApiPortView,
@@ -384,6 +384,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("POST", "/v1/deployments/translation", _OPERATOR, handlers.translate,
           "Convert a pasted file or docker run command into a deployment request", TranslationView,
           PastedFile, part=True),
+    Route("POST", "/v1/deployments/edit", _OPERATOR, Operation("deployments.translation.edit"),
+          "Change a domain or the backup schedule in the text of a file", EditedView, EditRequest, part=True),
     Route("POST", "/v1/deployments/images", _OPERATOR, handlers.fetch_images,
           "Pull the images of a deployment on its nodes", bytes, DeployRequest, part=True),
     Route("GET", "/v1/workloads/{ref}/file", _OPERATOR, Operation("deployments.editing.file_of"),

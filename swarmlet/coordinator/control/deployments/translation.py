@@ -16,10 +16,11 @@ from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads import status
 from swarmlet.manifests.facts import removed_owners
+from swarmlet.manifests.file_edits import edited
 from swarmlet.manifests.pasted_file import translate
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.objects import ObjectList
-from swarmlet.model.pasted_file import PastedFile, TranslationView
+from swarmlet.model.pasted_file import EditedView, EditRequest, PastedFile, TranslationView
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import NodeView, WorkloadView
 from swarmlet.model.volume_list import VolumeView
@@ -39,6 +40,11 @@ async def translation(context: Context, pasted: PastedFile, objects: Objects) ->
     """Return the request that a pasted file stands for, or its faults."""
     loop = asyncio.get_running_loop()
     return await loop.run_in_executor(_reader, translate, pasted, _Facts(context, loop, objects))
+
+
+async def edit(_context: Context, request: EditRequest) -> EditedView:
+    """Return the text of a file with another domain or backup schedule."""
+    return EditedView(text=await asyncio.get_running_loop().run_in_executor(_reader, edited, request))
 
 
 class _Facts:

@@ -241,6 +241,7 @@ NEEDED = {
     ("GET", "/v1/nodes/{ref}/rtt/{other}"): Role.VIEWER,
     ("GET", "/v1/domains"): Role.VIEWER,
     ("POST", "/v1/deployments/translation"): Role.OPERATOR,
+    ("POST", "/v1/deployments/edit"): Role.OPERATOR,
     ("POST", "/v1/deployments/copies"): Role.ADMIN,
     ("GET", "/v1/problems"): Role.VIEWER,
     ("POST", "/v1/problems/{id}/dismissal"): Role.OPERATOR,

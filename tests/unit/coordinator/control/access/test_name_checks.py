@@ -35,6 +35,9 @@ PLAIN = {
     "FolderCopy": "host_path",
     # Its request is checked when it is sent.
     "PastedFile": "text variables project privileged use_shared no_copy",
+    "EditRequest": "text service add_domain remove_domain backup",
+    "DomainEdit": "name path port",
+    "ScheduleEdit": "schedule timezone folder node keep",
     "PodNetwork": "services service_links as_before",
     "Service": "ports cluster_ip unready udp replica",
     "ServicePort": "port target name",

@@ -68,6 +68,7 @@ OPEN = {
     ("DELETE", "/v1/applications/{name}"),
     ("POST", "/v1/deployments/images"),
     ("POST", "/v1/deployments/translation"),
+    ("POST", "/v1/deployments/edit"),
     ("POST", "/v1/interpreters"),
     ("GET", "/v1/stream"),
     ("GET", "/v1/usage"),
