@@ -126,6 +126,11 @@ class PortProxy:
         #: Returns the workload that serves domains, if there is one.
         self.proxies: Callable[[], Sequence[WorkloadRecord]] = tuple
 
+    @property
+    def bind(self) -> str:
+        """The address of the ports that name none."""
+        return self._bind
+
     def begin(self) -> None:
         """Serve the ports that were published before the start."""
         for workload_id in self._cluster.workloads:

@@ -22,6 +22,33 @@ class Change(enum.StrEnum):
     REMOVE = "remove"
 
 
+class ExposureKind(enum.StrEnum):
+    """What a workload opens to others, or is granted."""
+
+    PORT = "port"
+    DOMAIN = "domain"
+    FOLDER = "folder"
+    DEVICE = "device"
+    PRIVILEGE = "privilege"
+
+
+class Exposure(msgspec.Struct, frozen=True, gc=False, kw_only=True):
+    """One thing that a workload opens or is granted on one machine.
+
+    ``public`` says whether a port listens on a globally routable address; it is ``None`` if that is not
+    known, and for all but ports and domains. ``machine`` and ``address`` are empty if they are not known, or
+    are hidden from the user. ``is_new`` is false if the workload has the same there already.
+    """
+
+    kind: ExposureKind
+    what: str
+    machine: str = ""
+    address: str = ""
+    public: bool | None = None
+    is_new: bool = True
+    note: str = ""
+
+
 class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """One workload of a deployment: its changes, and the nodes of its replicas.
 
@@ -30,7 +57,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     the published ports that the coordinator could not open now, with the reasons, and ``domains`` has the
     addresses of the workload's domains, each with why the proxy would not serve it now. ``left_volumes``
     are those that it no longer mounts; they keep their data. ``remedy`` is the advice if no node takes it.
-    ``privileges`` lists the access that it gets to its host.
+    ``privileges`` lists the access that it gets to its host. In a dry run ``exposes`` has all that it
+    would open or be granted, unless it is gone from the file.
     """
 
     name: str
@@ -46,6 +74,7 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     left_volumes: tuple[str, ...] = ()
     remedy: str = ""
     privileges: tuple[str, ...] = ()
+    exposes: tuple[Exposure, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class DeploymentView(View, frozen=True, kw_only=True):

@@ -15,7 +15,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import parse_address
-from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.deployment_view import Change, ChangeView, ExposureKind
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved_ports import closed_ports, on_nodes, reached_at
@@ -139,6 +139,20 @@ def tell_domains(changes: Iterable[ChangeView], reporter: Reporter) -> None:
                 reporter.warn(f"{change.name}: {url} would not be served: {why}")
             else:
                 reporter.say(f"{change.name} would get {url}")
+
+
+def tell_public(changes: Iterable[ChangeView], reporter: Reporter) -> None:
+    """Name the ports of a dry run that would be open on a public address."""
+    for change in changes:
+        for one in change.exposes or ():
+            if one.kind is ExposureKind.PORT and one.public:
+                where = f"on {one.machine} at the public address {one.address}"
+                note = f" ({one.note})" if one.note else ""
+                port = "any port" if one.what == "any" else f"port {one.what}"
+                if one.is_new:
+                    reporter.warn(f"{change.name}: {port} would be open {where}{note}")
+                else:
+                    reporter.say(f"{change.name}: {port} would stay open {where}{note}")
 
 
 def check_free(api: Api, request: DeployRequest, reporter: Reporter) -> None:

@@ -196,6 +196,7 @@ def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries
     """Show what would change and on which nodes; return the exit code, which says whether nodes fit."""
     _show(view, output, render)
     ports.warn_taken(view.items if tries_ports else (), render)
+    ports.tell_public(view.items, render)
     ports.tell_domains(view.items, render)
     for item in view.items:
         if item.reason and not item.nodes:

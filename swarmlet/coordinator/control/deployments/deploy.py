@@ -491,8 +491,11 @@ def _deployment_view(
 async def _dry_run_view(
     context: Context, request: DeployRequest, diffs: Sequence[Difference]
 ) -> DeploymentView:
-    """Return the changes of a dry run, with the domains, and the published ports that would not open."""
+    """Return the changes of a dry run, with all that they expose, and the ports that would not open."""
+    from swarmlet.coordinator.control.deployments.exposing import Survey  # noqa: PLC0415 - for dry runs alone
+
     view, services = _deployment_view(context, request, diffs, {}), context.services
+    survey = Survey(services)
     items = [
         item
         if item.change in {Change.GONE, Change.REMOVE}
@@ -500,6 +503,7 @@ async def _dry_run_view(
             item,
             unserved=await services.publishing.unavailable(diff.spec),
             domains=domains_of(services).foreseen(diff.spec) if diff.spec.domains else {},
+            exposes=survey.of(diff, item.nodes),
         )
         for item, diff in zip(view.items, diffs, strict=True)
     ]
