@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from functools import partial
-from typing import Final, NamedTuple
-
-from msgspec.structs import replace
+from typing import Final
 
 from swarmlet.client import rollout, transfers
 from swarmlet.client.api import Api
@@ -18,41 +15,13 @@ from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
-from swarmlet.model.network_spec import Proxy
-from swarmlet.model.proxy_workload import APP, IMAGE, proxy_deployment
+from swarmlet.model.proxy_options import ProxyOptions, lacks_ports, node_with_certificates, request_for
 from swarmlet.model.requests import DeployRequest, MigrateRequest
-from swarmlet.model.views import DomainList, DomainState, NodeView
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.views import DomainList, DomainState
 from swarmlet.system import portable
 
 #: Seconds in which a proxy that runs has to have its ports and its configuration.
 _START_S: Final = 30.0
-
-
-class ProxyOptions(NamedTuple):
-    """How the proxy shall run; what is ``None`` stays as it is.
-
-    Attributes:
-        node: The node to which the ports 80 and 443 of the router lead.
-        image: The image of Caddy.
-        program: The program of Caddy on the node, in place of an image.
-        authority: The address of an ACME directory.
-        authority_root: The certificate by which that server is trusted, as PEM.
-        email: The address that the authority gets.
-        behind: The addresses of proxies in front of it.
-        private: Further domains that count as private.
-        leave_volumes: Whether it moves without its certificates.
-    """
-
-    node: str | None = None
-    image: str | None = None
-    program: str | None = None
-    authority: str | None = None
-    authority_root: str | None = None
-    email: str | None = None
-    leave_volumes: bool = False
-    behind: tuple[str, ...] | None = None
-    private: tuple[str, ...] | None = None
 
 
 def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
@@ -64,12 +33,11 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     """
     present = api.domains.list().proxy
     before = api.workloads.get(present.workload_id).spec if present else None
-    home = (present and present.node) or _node_with_certificates(api)
+    home = (present and present.node) or node_with_certificates(api.volumes.list().items)
     node = api.nodes.get(options.node or home or _usual_node(api))
-    if "ports" not in node.capabilities:
-        way = f"stratoswarm nodes grant {node.name} --allow ports"
-        raise usage_error(f"{node.name} does not have permission to open ports 80 and 443", way)
-    request = _request_for(options, before, node)
+    if refusal := lacks_ports(node):
+        raise usage_error(*refusal)
+    request = request_for(options, before, node)
     if home in {"", node.name}:
         _fetch_image(api, request(node.name), reporter)
     elif options.leave_volumes:
@@ -119,34 +87,8 @@ def _usual_node(api: Api) -> str:
     return names[0]
 
 
-def _node_with_certificates(api: Api) -> str:
-    """Return the node with the volume that a proxy used last, if there is one."""
-    volumes = (volume for volume in api.volumes.list().items if volume.app == APP and not volume.lost)
-    return max(((volume.used_ms, volume.node) for volume in volumes), default=(0, ""))[1]
-
-
 def _without_certificates(node: str) -> str:
     return f"stratoswarm domains on {node} --leave-volumes  requests new certificates"
-
-
-def _request_for(
-    options: ProxyOptions, before: WorkloadSpec | None, node: NodeView
-) -> Callable[[str], DeployRequest]:
-    """Return what makes the request for the proxy on a node of some name."""
-    if options.image and options.program:
-        raise usage_error("--image and --program cannot be combined", "remove --image or --program")
-    given = {name: getattr(options, name) for name in Proxy.__struct_fields__}
-    proxy = replace(
-        (before and before.proxy) or Proxy(), **{key: one for key, one in given.items() if one is not None}
-    )
-    has_engine = "docker" in node.capabilities and bool(node.profile.container_engine)
-    image, program = options.image or "", options.program or ""
-    if not (image or program):
-        if before is not None and not before.image:
-            program = before.command[0]
-        elif has_engine:
-            image = (before and before.image) or IMAGE
-    return partial(proxy_deployment, proxy, image=image, program=program)
 
 
 def _fetch_image(api: Api, request: DeployRequest, reporter: Reporter) -> None:

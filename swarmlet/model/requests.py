@@ -65,6 +65,23 @@ class MintRequest(msgspec.Struct, frozen=True, kw_only=True):
     remove_after_s: Annotated[int, limits(ge=1, le=30 * 86_400, flag="--remove-after")] | UnsetType = UNSET
 
 
+class ProxyRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/domains/proxy``: as ``stratoswarm domains on``; an option that is left out stays as it is.
+
+    ``program`` is the path of Caddy on the node. ``grant_ports`` gives the node the ``ports`` permission.
+    """
+
+    node: Annotated[str, limits(min_length=1, max_length=255)]
+    email: (
+        Annotated[
+            str, limits(max_length=254, pattern=r"\A([^\s@{}]+@[^\s@{}]+)?\Z", takes="an email address")
+        ]
+        | None
+    ) = None
+    program: Annotated[str, limits(min_length=1, max_length=1024)] | None = None
+    grant_ports: bool = False
+
+
 class RenameRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/nodes/{ref}/rename``."""
 

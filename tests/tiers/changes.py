@@ -38,6 +38,7 @@ SOURCES = {
     "swarmlet/client/deploy": "deploy compose python journeys",
     "swarmlet/client/docker": "compose containers",
     "swarmlet/client/domains.py": "network",
+    "swarmlet/model/proxy_options.py": "network",
     "swarmlet/client/offsite.py": "data",
     "swarmlet/client/recovery_sheet.py": "data",
     "swarmlet/client/restores.py": "data journeys",

@@ -9,10 +9,11 @@ from swarmlet.cli.numbers import age
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.domains import ProxyOptions, turn_off, turn_on
+from swarmlet.client.domains import turn_off, turn_on
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.names import few
+from swarmlet.model.proxy_options import ProxyOptions
 from swarmlet.model.proxy_workload import IMAGE
 from swarmlet.model.views import DomainList, DomainState, DomainView
 

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from swarmlet.client.transport import Routes
 from swarmlet.model.views import DomainList
+
+if TYPE_CHECKING:
+    from swarmlet.model.requests import ProxyRequest
 
 
 class DomainsRoutes(Routes):
@@ -12,3 +17,7 @@ class DomainsRoutes(Routes):
     def list(self) -> DomainList:
         """Return the domains, and their proxy."""
         return self._transport.get(DomainList, "/v1/domains")
+
+    def set_proxy(self, request: ProxyRequest) -> DomainList:
+        """Start the proxy or change its options, without waiting until it serves."""
+        return self._transport.change(DomainList, "POST", "/v1/domains/proxy", request)

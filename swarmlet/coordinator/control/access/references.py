@@ -107,6 +107,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     },
     requests.MigrateRequest: {"node": Class.NODE},
     requests.MintRequest: {"replace": Class.NODE},
+    requests.ProxyRequest: {"node": Class.NODE},
     requests.RenameRequest: {"name": Class.NODE},
     requests.LabelsRequest: {"labels": Class.CLUSTER},
     requests.ImageRequest: {"name": Class.IMAGE, "digest": Class.CONTENT},

@@ -219,6 +219,7 @@ NEEDED = {
     ("GET", "/v1/nodes/{ref}/metrics"): Role.SCRAPER,
     ("POST", "/v1/cluster/pairing"): Role.ADMIN,
     ("POST", "/v1/cluster/key"): Role.ADMIN,
+    ("POST", "/v1/domains/proxy"): Role.ADMIN,
     ("POST", "/v1/cluster/api"): Role.ADMIN,
     ("GET", "/v1/receivers"): Role.ADMIN,
     ("PUT", "/v1/receivers/{name}"): Role.ADMIN,

@@ -36,6 +36,7 @@ PLAIN = {
     # Its request is checked when it is sent.
     "PastedFile": "text variables project privileged use_shared no_copy",
     "EditRequest": "text service add_domain remove_domain backup",
+    "ProxyRequest": "email program grant_ports",
     "DomainEdit": "name path port",
     "ScheduleEdit": "schedule timezone folder node keep",
     "PodNetwork": "services service_links as_before",
