@@ -39,6 +39,7 @@ _RESTORE = (
     "; if the node is lost, an administrator can restore a backup:  stratoswarm volume restore FILE --to"
     " NODE --replace"
 )
+_REPLACE = "; if the node is lost, an administrator can add another node that can run the workload"
 
 
 class Prospect(NamedTuple):
@@ -60,19 +61,22 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
             return Prospect(
                 WaitsFor.NODE, step.format(name=home.name) if home.state is NodeState.DOWN else ""
             )
-    demand, waits_for = demand_of(workload.spec), WaitsFor.CHANGE
+    demand, waits_for, down = demand_of(workload.spec), WaitsFor.CHANGE, ""
     records = cluster.latest(workload.workload_id).values()
     nodes = filter(None, (cluster.nodes.get(record.node_uid) for record in records))
     away = next((_START.format(name=node.name) for node in nodes if node.state is NodeState.DOWN), "")
     for facts, groups in cluster.groups.kinds():
-        if not _would_fit(demand, facts) or next(_nodes_meeting(cluster, demand, groups), None) is None:
+        fitting = next(_nodes_meeting(cluster, demand, groups), None) if _would_fit(demand, facts) else None
+        if fitting is None:
             continue
         if barred(demand, facts) is None:
             return Prospect(WaitsFor.ROOM, away or _port_remedy(cluster, workload, demand))
         waits_for = WaitsFor.NODE
+        if facts.state is NodeState.DOWN:
+            down = down or _START.format(name=fitting.name) + _REPLACE
     if waits_for is WaitsFor.CHANGE:
         return Prospect(waits_for, remedy(cluster, demand, in_file=bool(workload.spec.app)))
-    return Prospect(waits_for, away)
+    return Prospect(waits_for, away or down)
 
 
 def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand) -> str:

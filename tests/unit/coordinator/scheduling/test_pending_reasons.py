@@ -200,3 +200,10 @@ def test_work_waits_for_a_node_that_has_not_told_its_features_since_the_start() 
     cluster = ClusterState(CLUSTER)
     cluster.load([node(state=NodeState.SUSPECT)], [], [])
     assert prospect_of(cluster, workload(mode=Mode.BATCH)) == (WaitsFor.NODE, "")
+
+
+def test_a_workload_that_only_a_down_node_can_run_is_told_to_bring_that_node_back() -> None:
+    nodes = [node("up"), node("attic", state=NodeState.DOWN), node("garage", state=NodeState.DOWN)]
+    prospect = found(nodes, {"constraints": ("name==garage",)})
+    assert prospect.waits_for is WaitsFor.NODE
+    assert prospect.remedy.startswith("bring garage back online; if the node is lost, an administrator")
