@@ -171,6 +171,7 @@ node's *journal* is the file in which it stores its assigned workloads.
 | App backups with sparse files and extended attributes | 2 | 0.3.0 |
 | For off-site copies: the recovery sheet, and the cluster backup inside `swarmlet-cluster-TIME.tar` | 1 | 0.4.0. To restore with an older version, first extract `cluster.tar` with `tar` |
 | The marker that protects a backup from deletion (`NAME.tar.keep`), the location of a volume's backup (the optional field `verified`), and the record of a volume that a restored node lacks (`expected`) | 1 | 0.4.0. An older agent ignores all three |
+| The file that an app was deployed from: the optional fields `source`, `read_only` and `marks` | 1 | 0.4.0. They are stored only after all coordinators are upgraded |
 | A marker that a workload was pruned or removed: the optional field `dropped` | 1 | 0.4.0. An older coordinator ignores it |
 | What a node's owner has shared and allowed (`sharing.json`), and the images that the node has pulled (`fetched-images/`) | 1 | 0.4.0. An older agent ignores both |
 | A marker for an unfinished copy of a volume in the container engine: the empty file `volumes/transfers/NAME.spare` | 1 | 0.4.0. An older agent removes the marker after a day, but keeps the copy |

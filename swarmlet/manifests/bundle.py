@@ -15,6 +15,7 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import FolderCopy
 
 if TYPE_CHECKING:
+    from swarmlet.manifests.compose.project import Project
     from swarmlet.manifests.kubernetes.deployments import Manifests
 
 
@@ -60,6 +61,7 @@ class Bundle(NamedTuple):
         included: The paths in the folder that gave variables, secrets or services.
         manifests: The objects of Kubernetes, which are stored with the requests.
         shared_later: The volumes of the application whose place a shared folder would take.
+        project: The Compose project, with its files and its variables.
     """
 
     format: Format
@@ -78,3 +80,4 @@ class Bundle(NamedTuple):
     spare_builds: Mapping[str, Build] = MappingProxyType({})
     as_privileged: Droppable | None = None
     shared_later: tuple[FolderCopy, ...] = ()
+    project: Project | None = None

@@ -140,6 +140,7 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
         compose_files=project.paths,
         included=project.named,
         shared_later=converted.shared_later,
+        project=project,
     )
 
 

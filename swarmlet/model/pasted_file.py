@@ -1,6 +1,7 @@
 """A file that a user pastes in place of deploying it from a folder, and what it asks for."""
 
-from typing import Annotated
+import enum
+from typing import Annotated, Final
 
 import msgspec
 
@@ -8,6 +9,9 @@ from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, PathFromRoot, PortNumber, limits
+
+#: Most bytes of a text that the cluster saves, with its variables.
+LONGEST_KEPT: Final = 256 * 1024
 
 _Text = Annotated[str, limits(max_length=1024 * 1024, private=True)]
 
@@ -29,6 +33,23 @@ class PastedFile(msgspec.Struct, frozen=True, kw_only=True):
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""
         return "PastedFile(...)"
+
+
+class FileSource(enum.StrEnum):
+    """What has deployed a saved text."""
+
+    DASHBOARD = "dashboard"
+    COMMAND = "command"
+
+
+class KeptFile(PastedFile, frozen=True, kw_only=True, omit_defaults=True):
+    """``PUT /v1/workloads/{ref}/file``: a text that was deployed; the options of ``deploy`` are not saved.
+
+    ``read_only`` says why the dashboard cannot deploy it, and what to do instead.
+    """
+
+    source: FileSource = FileSource.DASHBOARD
+    read_only: Annotated[str, limits(max_length=1024)] = ""
 
 
 class FaultView(msgspec.Struct, frozen=True, gc=False):
@@ -68,7 +89,9 @@ class TranslationView(View, frozen=True, kw_only=True):
 class FileView(View, frozen=True, kw_only=True):
     """A file that deploys a workload with the rest of its application.
 
-    ``kept_by`` pasted it at ``kept_ms``; without these it was made from the workloads.
+    ``kept_by`` deployed it at ``kept_ms``, by the ``source`` ``dashboard`` or ``command``; without these it
+    was made from the workloads. ``read_only`` says why the dashboard cannot deploy it, and what to do.
+    ``note`` says that the app has gone back to an earlier version since.
     """
 
     text: str
@@ -76,6 +99,9 @@ class FileView(View, frozen=True, kw_only=True):
     project: str = ""
     kept_by: str = ""
     kept_ms: int | None = None
+    source: str = ""
+    read_only: str = ""
+    note: str = ""
 
     def __repr__(self) -> str:
         """Return no part of the texts, which may have passwords."""

@@ -19,6 +19,8 @@ from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
+from swarmlet.coordinator.control.deployments.editing import Saved
+from swarmlet.coordinator.control.deployments.file_marks import mark_of
 from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
@@ -385,6 +387,12 @@ def test_a_coordinator_that_ended_for_good_knows_why_while_it_has_its_database(t
     assert read_end(tmp_path) is None
     (tmp_path / "cluster.db").touch()
     assert "restored on attic" in read_end(tmp_path).what
+
+
+def test_a_saved_file_still_matches_the_workload_that_it_deployed() -> None:
+    sample = msgspec.json.decode((RELEASED / "saved-file-1.json").read_bytes())
+    saved, spec = msgspec.convert(sample["saved"], Saved), msgspec.convert(sample["spec"], WorkloadSpec)
+    assert (saved.source, saved.marks) == ("command", {"web": (mark_of(spec),)})
 
 
 def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> None:

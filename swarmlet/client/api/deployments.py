@@ -42,7 +42,7 @@ class DeploymentsRoutes(Routes):
         return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)
 
     def file_of(self, ref: str) -> FileView:
-        """Return a file in which a workload can be changed: the one that was pasted, or one like it."""
+        """Return a file in which a workload can be changed: the one that was deployed, or one like it."""
         from swarmlet.model.pasted_file import FileView  # noqa: PLC0415 - no command needs it
 
         return self._transport.get(FileView, f"/v1/workloads/{part(ref)}/file")

@@ -37,6 +37,7 @@ from swarmlet.system.pip_commands import missing_package
 if TYPE_CHECKING:
     from swarmlet.client.deploy.in_place import OwnNode
     from swarmlet.client.deploy.manifest_store import ObjectStore
+    from swarmlet.client.deploy.reader import Source
     from swarmlet.client.docker.adoption import Adoption
     from swarmlet.manifests.bundle import Bundle
 
@@ -64,6 +65,7 @@ class Plan:
     reporter: Reporter
     bundle: Bundle
     uploads: Uploads
+    source: Source
     store: ObjectStore | None = None
     adoption: Adoption | None = None
     node: OwnNode | None = None
@@ -104,12 +106,12 @@ def plan(
         raise missing_package("deploy", "yaml") from None
     given, node = given_files.Given(files), own_node(api) if options.in_place else None
     image_fetch.with_options(DeployRequest(workloads=()), options)  # refuses times that are none
-    bundle, uploads, stores_objects, _ = reader.read(api, given, options, reporter)
+    bundle, uploads, stores_objects, _, source = reader.read(api, given, options, reporter)
     if bundle.manifests is not None:
         from swarmlet.client.deploy.manifest_store import ObjectStore  # noqa: PLC0415 - for manifests alone
 
         store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
-        return Plan(bundle.requests, options, api, reporter, bundle, uploads, store)
+        return Plan(bundle.requests, options, api, reporter, bundle, uploads, source, store)
     request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
     if options.use_shared:
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
@@ -131,7 +133,7 @@ def plan(
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
         compose_data_check.warn(api, request, reporter)
-    return Plan((request,), options, api, reporter, bundle, uploads, adoption=adoption, node=node)
+    return Plan((request,), options, api, reporter, bundle, uploads, source, adoption=adoption, node=node)
 
 
 def own_node(api: Api) -> OwnNode:
@@ -158,6 +160,19 @@ def apply(plan: Plan, follow: Follow | None = None) -> DeploymentView:
 def _deploy(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentView:
     if plan.store is not None:
         return _deploy_manifests(plan, plan.store, dry_run=dry_run)
+    view = _deploy_file(plan, follow, dry_run=dry_run)
+    if not dry_run:
+        _keep_files(plan, [view])
+    return view
+
+
+def _keep_files(plan: Plan, views: Sequence[DeploymentView]) -> None:
+    from swarmlet.client.deploy import file_keeping  # noqa: PLC0415 - loads yaml
+
+    file_keeping.keep(plan.api, plan.source, plan.bundle, views)
+
+
+def _deploy_file(plan: Plan, follow: Follow | None, *, dry_run: bool) -> DeploymentView:
     request = _prepared(plan, replace(plan.requests[0], dry_run=dry_run))
     if plan.node is not None and not dry_run:
         plan.node.permit(request, plan.uploads.folder)
@@ -192,6 +207,8 @@ def _deploy_manifests(plan: Plan, store: ObjectStore, *, dry_run: bool) -> Deplo
     if trial:
         plan.reporter.say(f"{'would set' if dry_run else 'set'} the secrets {few(trial, 5)}")
     views = store.send(requests, dry_run=dry_run)
+    if not dry_run:
+        _keep_files(plan, views)
     return DeploymentView(
         app=views[0].app if len(views) == 1 else "",
         items=tuple(item for view in views for item in view.items),

@@ -23,6 +23,7 @@ from swarmlet.client.uploads import Uploads, from_bytes
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.bundle import Bundle, Droppable, Format
 from swarmlet.manifests.document import Fault
+from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
 
@@ -32,6 +33,14 @@ _SWITCHES: Final = (
     "dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread", "in_place", "privileged",
     "build", "use_shared",
 )  # fmt: skip
+
+
+class Source(NamedTuple):
+    """What the loader was given."""
+
+    files: Files
+    facts: ClusterFacts
+    options: LoadOptions
 
 
 class Reading(NamedTuple):
@@ -44,6 +53,7 @@ class Reading(NamedTuple):
     uploads: Uploads
     stores_objects: bool
     name: str
+    source: Source
 
 
 def read(api: Api, given: Given, options: DeployOptions, reporter: Reporter) -> Reading:
@@ -84,7 +94,8 @@ def read_unchecked(api: Api, given: Given, options: DeployOptions, reporter: Rep
     if bundle.requirements:
         bundle = _with_packages(api, bundle, uploads, reporter)
     names = given.names if bundle.format is Format.KUBERNETES else files.paths[:1]
-    return Reading(bundle, uploads, facts.stores_objects, " and ".join(map(files.shown, names)))
+    name = " and ".join(map(files.shown, names))
+    return Reading(bundle, uploads, facts.stores_objects, name, Source(files, facts, for_loader))
 
 
 @contextlib.contextmanager

@@ -73,7 +73,14 @@ from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 from swarmlet.model.notifications import ReceiverList, ReceiverRequest, ReceiverView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
 from swarmlet.model.offsite import DownloadRequest, OffsiteRequest, OffsiteView
-from swarmlet.model.pasted_file import EditedView, EditRequest, FileView, PastedFile, TranslationView
+from swarmlet.model.pasted_file import (
+    EditedView,
+    EditRequest,
+    FileView,
+    KeptFile,
+    PastedFile,
+    TranslationView,
+)
 from swarmlet.model.people import (
     ApiPortRequest,
     ApiPortView,
@@ -394,7 +401,7 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("GET", "/v1/workloads/{ref}/file", _OPERATOR, Operation("deployments.editing.file_of"),
           "Get an editable file that describes a workload", FileView, part=True),
     Route("PUT", "/v1/workloads/{ref}/file", _OPERATOR, Operation("deployments.editing.keep"),
-          "Save the file that a workload was deployed from", View, PastedFile),
+          "Save the file that a workload was deployed from", View, KeptFile),
   ),
   "namespaces": (
     Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, handlers.list_objects,

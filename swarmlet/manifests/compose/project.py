@@ -82,6 +82,8 @@ class Project:
         self.options = options
         self._contents = {self._relative(path): data for path, data in files.contents.items()}
         self._loaded: dict[tuple[str, bool], Mapping[str, str]] = {}
+        #: The Compose files that were read, by their paths in the folder.
+        self.texts = {self._relative(files.paths[0]): files.contents[files.paths[0]]}
         self.paths = [*files.paths]
         if not files.is_whole and files.paths[0] != "-":
             self.paths += self._override(PurePath(files.paths[0]))
@@ -100,6 +102,16 @@ class Project:
         missing = Missing(self._lost, self._faults)
         self.root = assembly.assemble(relative, self, self._environment, missing, self._faults)
         missing.report()
+
+    @property
+    def environment(self) -> Mapping[str, str]:
+        """All variables that the files may use."""
+        return self._environment
+
+    @property
+    def env_files(self) -> dict[str, Mapping[str, str]]:
+        """The variables of each ``env_file`` that was read, by its path."""
+        return {path: variables for (path, _), variables in self._loaded.items()}
 
     def _override(self, path: PurePath) -> list[str]:
         """Return the file that overrides the first one without being named."""
@@ -146,6 +158,7 @@ class Project:
             data = self._contents[path] if is_given else self._folder.read(path, document.MOST_BYTES + 1)
         except OSError as fault:
             raise ValueError(f"the file {name} cannot be read: {(fault.strerror or '').lower()}") from None
+        self.texts[path] = data
         return document.read_further(data, name, TAGS, self.budget)
 
     def _relative(self, path: str) -> str:

@@ -123,6 +123,8 @@ def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_nod
     says(world, "db", "starts: nas mini.")
     assert [node_of(world, name) for name in ("db", "web", "tick", "pad")] == [["mini"]] * 3 + [[]]
     assert good.exists()
+    saved = world.ask("/v1/workloads/db/file")
+    assert (saved["text"], saved["read_only"], bool(saved["note"])) == (file.read_text(), "", True)
     assert "git" not in world.ask("/v1/problems")["items"][0]["detail"]
     assert "nothing was removed" in world.stratoswarm("rm", "git", "--volumes", "--yes").stderr
     assert node_of(world, "db") == ["mini"]

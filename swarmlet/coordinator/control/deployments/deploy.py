@@ -186,6 +186,7 @@ async def planned(
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     warnings += tuple(host_warnings(cluster, request, diffs))
+    warnings += tuple(domain_claims.replaced_labels((one.row.spec, one.spec) for one in diffs if one.row))
     copies = _copies(context, request, specs) if request.copies else {}
     if _changes(diffs) and not request.dry_run:
         seat_for(cluster, pool_of(cluster), request.app, specs)

@@ -15,6 +15,7 @@ from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.store.work_commands import Adjust
 from swarmlet.errors import invalid_request
 from swarmlet.manifests.domains import meant_local_name
+from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
@@ -192,3 +193,15 @@ def _covers(domain: Domain, other: Domain) -> bool:
 
 def _with(spec: WorkloadSpec, domains: Sequence[Domain]) -> WorkloadSpec:
     return replace(spec, domains=tuple(domains) or UNSET) if spec.domains else spec
+
+
+def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> Iterator[str]:
+    """Yield a warning for each workload whose new ``x-domain`` takes away domains that its labels gave it."""
+    for old, new in versions:
+        kept = {(domain.name, domain.path) for domain in new.domains or ()}
+        lost = {one.name for one in old.domains or () if one.implied and (one.name, one.path) not in kept}
+        if lost and any(not domain.implied for domain in new.domains or ()):
+            yield (
+                f"{new.own_name} loses {few(sorted(lost), 5)}, because  x-domain  replaces the domains from "
+                "proxy labels and VIRTUAL_HOST. To keep them, list them in  x-domain  too"
+            )

@@ -6,44 +6,74 @@ import asyncio
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role, name_of
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments.file_marks import Drift, drift, mark_of, with_earlier
+from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.store import pasted_files
+from swarmlet.coordinator.state.names import oldest_first, shown_name
+from swarmlet.coordinator.store import pasted_files, revisions
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
 from swarmlet.errors import invalid_request
-from swarmlet.manifests.written_file import deploy_file_of
-from swarmlet.model.pasted_file import FileView, PastedFile
+from swarmlet.model.pasted_file import LONGEST_KEPT, FileSource, FileView, KeptFile
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.responses import View
+from swarmlet.model.rollout import Dropped
 
-#: Most bytes of a text that is kept.
-LONGEST: Final = 256 * 1024
 _ABOUT: Final = "pasted-file"
+_REDEPLOYED: Final = (
+    "This file is out of date: the app was changed later by something that saves no file, such as kubectl "
+    "or an older version of stratoswarm. Make your change there, or run  stratoswarm deploy  with the "
+    "current file."
+)
+_BACK: Final = (
+    "The app may differ from this file, because it was rolled back, restored or deployed again later. "
+    "Deploying this file would undo that."
+)
 
 
-async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
+class Saved(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The stored form of a text. A coordinator of ``75a9d9a9`` fails on all but its first three fields."""
+
+    text: str
+    variables: str = ""
+    project: str = ""
+    source: FileSource = FileSource.DASHBOARD
+    read_only: str = ""
+    marks: dict[str, tuple[str, ...]] = {}
+
+
+async def keep(context: Context, ref: str, file: KeptFile) -> View:
     """Store a text sealed for the application of a workload, until its workloads are deleted."""
-    pasted = msgspec.structs.replace(pasted, privileged=msgspec.UNSET)  # each deployment has to say so
-    row, services, data = lookup.workload(context, ref), context.services, msgspec.json.encode(pasted)
+    row, services = lookup.workload(context, ref), context.services
     refuse_privileged(context, [row.spec])
-    if len(data) > LONGEST:
+    new = Saved(**{name: getattr(file, name) for name in Saved.__struct_fields__ if name != "marks"})
+    if len(msgspec.json.encode(new)) > LONGEST_KEPT:
         raise invalid_request(
-            f"a file larger than {LONGEST // 1024} kB cannot be saved in the cluster",
+            f"a file larger than {LONGEST_KEPT // 1024} kB cannot be saved in the cluster",
             "keep the file on your own machine",
         )
-    name = pasted_files.name_of(row.spec.app, row.spec.name)
-    kept = await context.reader.read(pasted_files.pasted, name)
-    if kept and not _is_author(context, kept) and kept.at_ms >= _deployed_ms(services.cluster, row):
+    name, rows = pasted_files.name_of(row.spec.app, row.spec.name), _workloads(services.cluster, row)
+    kept, present = await context.reader.read(pasted_files.pasted, name), _marks(services.cluster, rows)
+    old = kept and _opened(context, name, kept)
+    is_current = old is not None and (not old.marks or drift(old.marks, present) is Drift.NONE)
+    if kept and is_current and not _is_author(context, kept) and kept.at_ms >= _deployed_ms(rows):
         detail = (
             f"{name_of(kept.actor)} pasted the file that is currently deployed, and nothing has been"
             " deployed since"
         )
         raise invalid_request(detail, "deploy a change first, or ask an administrator")
+    if services.group is None or not await services.group.older_than(pasted_files.MARKS_FORM):
+        new = replace(new, marks=await _history(context, rows, present, old))
+    elif file.source is FileSource.COMMAND or file.read_only:
+        detail = "a file from the command line cannot be saved until all coordinators are updated"
+        raise invalid_request(detail, "stratoswarm cluster update")
+    if new == old and kept and _is_author(context, kept):
+        return View()
     if services.group is not None:
         await services.group.prepare(pasted_files.FORM, ())
     await context.writer.apply(
@@ -51,44 +81,131 @@ async def keep(context: Context, ref: str, pasted: PastedFile) -> View:
             at_ms=context.now_ms(),
             actor=context.actor,
             key=context.key,
-            intent=context.intent(pasted, secret=True),
+            intent=context.intent(file, secret=True),
             name=name,
-            value=services.keys.seal(data, _ABOUT, name),
+            value=services.keys.seal(msgspec.json.encode(new), _ABOUT, name),
         )
     )
     return View()
-
-
-def _is_author(context: Context, kept: pasted_files.Pasted) -> bool:
-    return context.role is Role.ADMIN or kept.actor == context.actor
-
-
-def _deployed_ms(cluster: ClusterState, row: WorkloadRecord) -> int:
-    """Return when a workload of the same application was last created or updated."""
-    others = map(cluster.workloads.get, cluster.names.of_app(row.spec.app) if row.spec.app else ())
-    return max(max(one.created_ms, one.rollout.since_ms) for one in (row, *others) if one)
 
 
 async def file_of(context: Context, ref: str) -> FileView:
     """Return the kept text to its author and to administrators; else write a file that says the same.
 
     Raises:
-        SwarmletError: ``SWL-608``: no pasted file can say it, or the sender may not read its variables.
+        SwarmletError: ``SWL-608``: the sender may read no text of an app that may come from a Compose file
+            or from manifests; no pasted file can say the workload; or the sender may not read its variables.
     """
-    row, cluster = lookup.workload(context, ref), context.services.cluster
-    name, is_admin = pasted_files.name_of(row.spec.app, row.spec.name), context.role is Role.ADMIN
+    row = lookup.workload(context, ref)
+    name = pasted_files.name_of(row.spec.app, row.spec.name)
     kept = await context.reader.read(pasted_files.pasted, name)
     if kept is not None and _is_author(context, kept):
-        fields = msgspec.json.decode(context.services.keys.unseal(kept.value, _ABOUT, name))
-        return FileView(**fields, kept_by=name_of(kept.actor), kept_ms=kept.at_ms)
+        saved = _opened(context, name, kept)
+        moved = await _drift(context, row, saved, kept.at_ms)
+        return FileView(
+            text=saved.text,
+            variables=saved.variables,
+            project=saved.project,
+            kept_by=name_of(kept.actor),
+            kept_ms=kept.at_ms,
+            source=saved.source,
+            read_only=_REDEPLOYED if moved is Drift.REDEPLOYED else saved.read_only,
+            note=_BACK if moved is Drift.BACK else "",
+        )
+    if row.spec.app and row.spec.kind.needs_engine:  # nothing tells it from an app of a deploy file
+        if kept is not None:
+            who = name_of(kept.actor)
+            detail = f"only {who}, who deployed {name}, and administrators can read its file"
+            raise invalid_request(detail, f"ask {who} or an administrator for the file")
+        if context.access.scope:
+            detail = "the cluster does not save or show files for restricted users"
+            raise invalid_request(detail, "edit your own copy of the file, and deploy it again")
+        raise invalid_request(
+            f"the cluster has no file for {name}, because the app was deployed without saving one",
+            "run  stratoswarm deploy  with the app's file again, or paste the file into the dashboard",
+        )
+    return await _generated(context, row)
+
+
+async def _generated(context: Context, row: WorkloadRecord) -> FileView:
+    from swarmlet.manifests.written_file import deploy_file_of  # noqa: PLC0415 - loads yaml
+
+    cluster = context.services.cluster
     shown, hint = (
         shown_name(cluster, row.spec),
         "edit the files that the workload was deployed from, then run  stratoswarm deploy",
     )
-    if row.env is not None and not is_admin:
+    if row.env is not None and context.role is not Role.ADMIN:
         raise invalid_request(f"only administrators can read the environment variables of {shown}", hint)
-    spec = msgspec.structs.replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
+    spec = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
     text = await asyncio.to_thread(deploy_file_of, spec)
     if text is None:
         raise invalid_request(f"{shown} has settings that a pasted file cannot express", hint)
     return FileView(text=text)
+
+
+def _opened(context: Context, name: str, kept: pasted_files.Pasted) -> Saved:
+    return msgspec.json.decode(context.services.keys.unseal(kept.value, _ABOUT, name), type=Saved)
+
+
+def _is_author(context: Context, kept: pasted_files.Pasted) -> bool:
+    return context.role is Role.ADMIN or kept.actor == context.actor
+
+
+# ---- whether a text still says what runs
+
+
+def _workloads(cluster: ClusterState, row: WorkloadRecord) -> list[WorkloadRecord]:
+    """Return the newest workload of each name in the application of one, also those that are stopped."""
+    rows = oldest_first(cluster, row.spec.app) if row.spec.app else [row]
+    newest = {one.spec.own_name: one for one in sorted(rows, key=lambda one: not one.stopping)}
+    return [one for one in newest.values() if one is row or not one.spec.one_off]
+
+
+def _deployed_ms(rows: list[WorkloadRecord]) -> int:
+    """Return when one of some workloads was last created or updated."""
+    return max(max(one.created_ms, one.rollout.since_ms) for one in rows)
+
+
+def _marks(cluster: ClusterState, rows: list[WorkloadRecord]) -> dict[str, str]:
+    """Return the marks of the newest versions; a service that only ``run --like`` has defined has none."""
+    return {
+        row.spec.own_name: mark_of(cluster.whole_spec(row.workload_id, row.rollout.next))
+        for row in rows
+        if row.rollout.dropped is not Dropped.PRUNED and (row.wanted or not row.spec.together)
+    }
+
+
+async def _versions(context: Context, row: WorkloadRecord, until_ms: int) -> list[str]:
+    """Return the marks of the stored versions that a workload had until some time, the newest first."""
+    stored = await context.reader.read(revisions.of_workload, row.workload_id)
+    records = [one.record for one in reversed(stored) if one.at_ms <= until_ms]
+    return [mark_of(whole_spec(context.services.keys, record)) for record in records]
+
+
+async def _history(
+    context: Context, rows: list[WorkloadRecord], present: dict[str, str], old: Saved | None
+) -> dict[str, tuple[str, ...]]:
+    """Return the present marks with those that a rollback or a restore can bring back."""
+    marks = {}
+    for row in (row for row in rows if row.spec.own_name in present):
+        name = row.spec.own_name
+        known = old.marks.get(name, ()) if old else ()
+        is_known = row.version == 1 or present[name] in known[:1]
+        earlier = () if is_known else await _versions(context, row, context.now_ms())
+        marks[name] = with_earlier(present[name], (*earlier, *known))
+    return marks
+
+
+async def _drift(context: Context, row: WorkloadRecord, saved: Saved, saved_ms: int) -> Drift:
+    cluster = context.services.cluster
+    rows = _workloads(cluster, row)
+    present = _marks(cluster, rows)
+    if saved.marks:
+        pruned = (one for one in rows if one.rollout.dropped is Dropped.PRUNED)
+        is_cut = any(one.spec.own_name in saved.marks for one in pruned)
+        return Drift.REDEPLOYED if is_cut else drift(saved.marks, present)
+    # For a text that ``75a9d9a9`` saved, only the versions of the workloads from that time tell.
+    then = {one.spec.own_name: await _versions(context, one, saved_ms) for one in rows}
+    moved = drift(then, {name: mark for name, mark in present.items() if then[name]})
+    return max(moved, Drift.BACK if any(one.created_ms > saved_ms for one in rows) else Drift.NONE)

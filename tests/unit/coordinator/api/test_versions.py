@@ -157,7 +157,9 @@ def test_each_command_of_users_has_words() -> None:
 )
 async def test_the_file_of_a_workload_deploys_it_unchanged(tmp_path, fields) -> None:
     async with api(tmp_path, planning=False) as client:
-        await deploy(client, **fields)
+        # A container of an app may come from a Compose file, and so gets no generated file.
+        app = "" if "image" in fields else "shop"
+        await client.ask("POST", "/v1/deployments", {"app": app, "workloads": [WEB | fields]})
         status, file = await client.ask("GET", "/v1/workloads/web/file")
         assert status == 200, file
         _, translated = await client.ask("POST", "/v1/deployments/translation", {"text": file["text"]})
