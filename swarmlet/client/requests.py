@@ -21,7 +21,7 @@ from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.notifications import ReceiverRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.offsite import DownloadRequest, OffsiteRequest
-from swarmlet.model.pasted_file import PastedFile
+from swarmlet.model.pasted_file import DomainEdit, EditRequest, PastedFile, ScheduleEdit
 from swarmlet.model.people import (
     ApiPortRequest,
     CredentialRequest,
@@ -50,6 +50,7 @@ from swarmlet.model.requests import (
     OutputsRequest,
     PairingRequest,
     Placing,
+    ProxyRequest,
     ReadmitRequest,
     RenameRequest,
     RevokeRequest,
@@ -107,7 +108,9 @@ __all__ = [
     "CredentialRequest",
     "DeployRequest",
     "Domain",
+    "DomainEdit",
     "DownloadRequest",
+    "EditRequest",
     "EnterRequest",
     "EventRequest",
     "ExecRequest",
@@ -161,6 +164,7 @@ __all__ = [
     "ProgramRequest",
     "Proof",
     "Proxy",
+    "ProxyRequest",
     "Pulled",
     "Pushed",
     "ReadmitRequest",
@@ -176,6 +180,7 @@ __all__ = [
     "RevokeRequest",
     "RollbackRequest",
     "ScaleRequest",
+    "ScheduleEdit",
     "SecretRequest",
     "Service",
     "ServicePort",

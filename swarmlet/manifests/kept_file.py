@@ -17,7 +17,7 @@ from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load_file
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.pasted_folder import PastedFolder
-from swarmlet.manifests.values import pairs_of, text_of
+from swarmlet.manifests.values import pairs_of, parts_of, text_of
 from swarmlet.manifests.variables import NotSetError, filled
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import LONGEST_KEPT, FileSource, KeptFile
@@ -135,7 +135,8 @@ def _used_variables(project: Project) -> dict[str, str]:
         elif key == "profiles":
             variables.read.add("COMPOSE_PROFILES")
     whole = (one for path, one in project.env_files.items() if posixpath.normpath(path) == ".env")
-    names = variables.read.union(*whole)
+    secrets = parts_of(parts_of(project.root).get("secrets")).values()  # also those that no service uses
+    names = variables.read.union(*whole) - {text_of(parts_of(one).get("environment")) for one in secrets}
     return {name: value for name, value in project.environment.items() if name in names}
 
 

@@ -98,13 +98,14 @@ class _Patch:
             text = re.sub(r"\\u[dD]", r"\\u0", text.replace("\t", " "))
         try:
             for event in yaml.parse(text, Loader=_LOADER):
+                start, end = event.start_mark.index, event.end_mark.index
                 if isinstance(event, yaml.NodeEvent):
-                    node = _Node(event, event.start_mark.index, event.end_mark.index)
+                    node = _Node(event, start, end)
                     stack[-1].parts.append(node)
                     stack += [node] if isinstance(event, yaml.CollectionStartEvent) else []
                 elif isinstance(event, yaml.CollectionEndEvent):
                     node = stack.pop()
-                    node.end = node.parts[-1].end if node.is_block else event.end_mark.index
+                    node.end = node.parts[-1].end if node.is_block else end
         except yaml.YAMLError:
             return None
         documents = stack[0].parts

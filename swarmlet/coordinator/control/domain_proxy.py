@@ -21,10 +21,10 @@ async def turn_on(context: Context, request: ProxyRequest) -> DomainList:
     """
     node, present = await nodes.get(context, request.node), (await domains.listing(context)).proxy
     home = node_with_certificates((await volumes.listing(context)).items)
-    home = home and ((present and present.node) or home)  # a proxy that never ran has nothing to move
+    home = home and ((present and present.node) or home)  # a proxy without a volume has nothing to move
     if home not in {"", node.name}:
         raise invalid_request(
-            f"the proxy's certificates are on {home}, and only the command line can move them",
+            f"the proxy's volume for certificates is on {home}, and only the command line can move it",
             f"stratoswarm domains on {node.name}",
         )
     if (refusal := lacks_ports(node)) and not request.grant_ports:

@@ -12,7 +12,7 @@ from typing import get_args, get_type_hints
 from swarmlet.client import requests
 from swarmlet.client.api import Api
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
-from swarmlet.model.pasted_file import FileView, TranslationView
+from swarmlet.model.pasted_file import EditedView, FileView, TranslationView
 from swarmlet.model.people import ApiPortView
 from swarmlet.model.versions import VersionList
 from swarmlet.model.views import WorkloadList, WorkloadView
@@ -55,7 +55,15 @@ def test_the_public_requests_are_all_that_the_methods_take() -> None:
     public = {name: getattr(requests, name) for name in requests.__all__}
     known = public | {
         kind.__name__: kind
-        for kind in (WorkloadList, WorkloadView, TranslationView, FileView, VersionList, ApiPortView)
+        for kind in (
+            WorkloadList,
+            WorkloadView,
+            TranslationView,
+            FileView,
+            EditedView,
+            VersionList,
+            ApiPortView,
+        )
     }  # load late
     hints = (get_type_hints(method, localns=known) | {"return": None} for method in methods())
     assert {kind for taken in hints for hint in taken.values() for kind in types_in(hint)} == {

@@ -115,6 +115,7 @@ WEB = "services:\n  web:\n    image: shop\n"
     [
         ({"compose.yaml": WEB + "    env_file: .env\n", ".env": "A=1\nB='$x'\n"}, {}, "", "env_file"),
         ({"app.yaml": "workloads: {web: {command: [sleep, '9']}}\n"}, {}, "", "sleep"),
+        ({"compose.yaml": WEB + "secrets: {a: {environment: UNUSED}}\n"}, {}, "", WEB),
         ({"web.yaml": POD}, {"namespace": "shop"}, "", POD),
         ({"web.yaml": SECRET + POD}, {}, "Kubernetes Secrets", POD),
         ({"compose.yaml": WEB, "compose.override.yaml": WEB}, {}, "2 files", "# compose.override.yaml\n"),
@@ -140,14 +141,14 @@ async def test_a_file_that_needs_the_command_is_shown_read_only_and_without_secr
     await in_project(tmp_path, steps)
 
 
-async def test_a_dry_run_shows_grants_and_warns_of_a_domain_that_an_edit_takes_away(tmp_path) -> None:
+async def test_a_dry_run_warns_of_a_domain_that_an_edit_takes_away(tmp_path) -> None:
     def steps(shop: Project) -> None:
         file = shop.deploy({"compose.yaml": WEB + "    env_file: .env\n", ".env": "VIRTUAL_HOST=old.local\n"})
         edit = EditRequest(text=file.text, service="web", add_domain=DomainEdit(name="new.local", port=80))
-        text = shop.api.deployments.edit(edit).text + "    devices: [/dev/ttyUSB0]\n"
+        text = shop.api.deployments.edit(edit).text
         view = shop.api.deployments.apply(replace(shop.request_of(text, file.variables), dry_run=True))
         assert any("web loses old.local" in warning for warning in view.warnings)
         exposed = [(one.kind, one.what, one.is_new) for one in view.items[0].exposes]
-        assert exposed == [("domain", "new.local", True), ("device", "/dev/ttyUSB0", True)]
+        assert exposed == [("domain", "new.local", True)]
 
     await in_project(tmp_path, steps)

@@ -17,6 +17,7 @@ from swarmlet.coordinator.api.routes import ROUTES, Route
 from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.store.commands import Grant, LabelNode
 from swarmlet.coordinator.store.work_commands import PushImage, SetSecret
+from swarmlet.model import features
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import Goal
@@ -237,6 +238,16 @@ async def test_lists_counts_reasons_and_decisions_are_of_the_part_alone(tmp_path
         assert "lab-pi" in text
         assert "arch==none" in text
         assert (await one.say("GET", f"/v1/nodes/{WORD[:2]}"))[0] == 404
+
+
+async def test_a_dry_run_exposes_nothing_on_other_nodes(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        for uid in one.far.parts.cluster.nodes:
+            one.far.parts.cluster.put_features(uid, features.names())
+        workload = WORK | {"name": "web", "mode": "daemon", "port": 8000}
+        status, text = await one.say("POST", "/v1/deployments", {"workloads": [workload], "dry_run": True})
+        assert (status, '"what":"8000","machine":"lab-pi"' in text) == (200, True), text
+        one.assert_silent(text)
 
 
 async def test_a_page_sees_what_changes_in_the_part_and_nothing_else(tmp_path) -> None:
