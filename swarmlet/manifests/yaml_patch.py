@@ -97,7 +97,8 @@ class _Patch:
         if self._is_json:  # YAML has neither its tabs nor its surrogates; the length stays
             text = re.sub(r"\\u[dD]", r"\\u0", text.replace("\t", " "))
         try:
-            for event in yaml.parse(text, Loader=_LOADER):
+            events: Iterator[Any] = yaml.parse(text, Loader=_LOADER)
+            for event in events:
                 start, end = event.start_mark.index, event.end_mark.index
                 if isinstance(event, yaml.NodeEvent):
                     node = _Node(event, start, end)

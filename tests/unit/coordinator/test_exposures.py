@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from swarmlet.coordinator.views.exposures import Entrances, Machine, exposures
+from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.workload import WorkloadSpec
 
 SERVER = Machine("vps", own=("10.0.0.1", "2a00:1450::1"))
@@ -23,7 +24,7 @@ def test_a_port_is_public_only_where_the_machine_is_known_to_listen_on_a_public_
         ("port", "53/udp", "second", None),
         ("port", "53/udp", "pi", None),  # that address may be its router's
     ]
-    assert listed(ports=[{"port": 80, "publish": 80, "address": "0.0.0.0"}])[0] == (
+    assert listed(ports=[{"port": 80, "publish": 80, "address": ANY_IPV4}])[0] == (
         "port",
         "80",
         "vps",
