@@ -97,14 +97,16 @@ class _Patch:
         if self._is_json:  # YAML has neither its tabs nor its surrogates; the length stays
             text = re.sub(r"\\u[dD]", r"\\u0", text.replace("\t", " "))
         try:
-            for event in yaml.parse(text, Loader=_LOADER):
+            events: Iterator[Any] = yaml.parse(text, Loader=_LOADER)
+            for event in events:
+                start, end = event.start_mark.index, event.end_mark.index
                 if isinstance(event, yaml.NodeEvent):
-                    node = _Node(event, event.start_mark.index, event.end_mark.index)
+                    node = _Node(event, start, end)
                     stack[-1].parts.append(node)
                     stack += [node] if isinstance(event, yaml.CollectionStartEvent) else []
                 elif isinstance(event, yaml.CollectionEndEvent):
                     node = stack.pop()
-                    node.end = node.parts[-1].end if node.is_block else event.end_mark.index
+                    node.end = node.parts[-1].end if node.is_block else end
         except yaml.YAMLError:
             return None
         documents = stack[0].parts
