@@ -133,6 +133,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
           <span class="quiet hint">To leave the editor, press Esc and then Tab.</span></div>`}</form>
     <div class="results">
       ${file.read_only && html`<h2>This file cannot be edited here</h2><p class="panel">${file.read_only}</p>`}
+      ${file.note && !seen.done && html`<p class="panel">${file.note}</p>`}
       ${Object.keys(seen).length === 0 && !file.read_only && html`<${Idle} isEmpty=${!file.text} begin=${(text) => edit({ text })} />`}
       <div aria-live="polite">${seen.busy && html`<p class="quiet">${seen.busy}</p>`}<${Failure} why=${seen.failure} />
         ${seen.checked && html`<${Checked} of=${seen.checked} file=${file} selectLine=${selectLine} deploy=${deployIt}

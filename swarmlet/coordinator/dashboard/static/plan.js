@@ -45,7 +45,7 @@ function Exposures({ of: changes }) {
   /** @param {Exposure} one */
   const reach = ({ kind, public: isPublic }) => (isPublic ? html`<${State} of="ailing" words="public address" />`
     : kind === "privilege" ? html`<${State} of="ailing" words="root on the node" />`
-    : isPublic === false && html`<${State} of="idle" words="private address" isPlain />`);
+    : ["port", "domain"].includes(kind) && html`<${State} of="idle" words=${isPublic === false ? "private address" : "may be public"} isPlain />`);
   return html`<h2>What would be exposed or granted</h2>
     ${all.length === 0 ? html`<p class="panel quiet">No ports, domains, host folders, devices or privileges.</p>`
     : html`<ul class="rows exposures" aria-label="Exposed or granted">${all.map((one) => {
