@@ -82,7 +82,9 @@ def test_the_logs_of_all_services_are_together_and_can_be_filtered(tab: Tab) -> 
     page = tab.open("")
     page.get_by_role("list", name="Apps").get_by_role("link", name="diary", exact=True).click()
     expect(state(page)).to_have_text("running")
-    expect(page.get_by_role("row", name=re.compile("^db"))).to_contain_text(re.compile(r"pi.*\d [kM]B"))
+    expect(page.get_by_role("row", name=re.compile("^db running"))).to_contain_text(
+        re.compile(r"pi.*\d [kM]B")
+    )
     page.get_by_role("link", name="Logs", exact=True).click()
     logs = page.get_by_role("region", name="Logs")
     for line in ("db is up", "web one is up"):
