@@ -176,6 +176,8 @@ node's *journal* is the file in which it stores its assigned workloads.
 | A marker for an unfinished copy of a volume in the container engine: the empty file `volumes/transfers/NAME.spare` | 1 | 0.4.0. An older agent removes the marker after a day, but keeps the copy |
 | The settings of a privileged workload (`container.host`), and the optional fields `host_path` (of a host folder) and `file_capabilities` | 1 | 0.4.0. Upgrade all coordinators first. An older agent is never given a privileged workload |
 | A Kubernetes Service that selects one pod (the optional field `replica`), and the proxy's options `behind` and `private` | 1 | 0.4.0. An older coordinator ignores them |
+| Recent events (`history/events.1`), the usage of services (`history/services.1`), and the last hour of the nodes' measurements (`history/hour/`) | 1 | 0.4.0. An older coordinator ignores them |
+| A node's record of the backups that it has verified (`verified-backups.json`), and the audit record of a damaged backup | 1 | 0.4.0. An older agent ignores the file, and an older coordinator only lists the record |
 
 ## In a container
 

@@ -35,7 +35,7 @@ from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
 from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.nodes.lost_volumes import LostVolumes
 from swarmlet.coordinator.nodes.singleton_hold import release_singletons
-from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store import backup_records, queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import RenewIntermediate
 from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
@@ -113,6 +113,8 @@ class Coordinator:
             Part(wiring.sweep.run),
             Part(wiring.collecting.run),
             Part(wiring.recording.run),
+            Part(wiring.usage_recording.run),
+            Part(wiring.event_recording.run),
             Part(partial(wiring.port_checks.run, wiring.store, clock.wall_ms)),
             Part(lost_volumes.run),
             Part(ExpiredCertificates(members.connections_by_node, cluster, clock).run),
@@ -233,13 +235,15 @@ class Coordinator:
         asyncio.get_running_loop().call_later(_ANSWERED_S, self._wiring.ended.set)
 
     async def _prepare(self) -> ServerTls:
-        """Restore the state in memory: refused certificates, expected nodes, ceilings of tokens.
+        """Restore the state in memory: events, refused certificates, expected nodes, ceilings of tokens.
 
         Returns:
             The TLS configuration. It is signed before any record is written: a record must not fix a cluster
             time at which no certificate can be signed.
         """
         wiring = self._wiring
+        await wiring.event_recording.restore()
+        wiring.cluster.damaged_backups.update(await wiring.store.read(backup_records.damaged))
         renewed = await wiring.leaf.renew_intermediate()
         tls = wiring.leaf.fresh()
         if renewed:
@@ -305,6 +309,7 @@ class Coordinator:
             program=wiring.config.program,
             collecting=wiring.collecting,
             history=wiring.recording.history,
+            service_history=wiring.usage_recording.history,
             group=wiring.group,
             hosts=self._api_hosts,
             address=self._address,

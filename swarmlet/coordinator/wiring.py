@@ -28,6 +28,7 @@ from swarmlet.coordinator.joining.pairings import Pairings
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.mesh import work_events
+from swarmlet.coordinator.mesh.event_recorder import EventRecording
 from swarmlet.coordinator.mesh.hub import Hub, Peers
 from swarmlet.coordinator.mesh.hub import Terms as MeshTerms
 from swarmlet.coordinator.nodes.connections import Connections, Peer, node_text
@@ -42,6 +43,7 @@ from swarmlet.coordinator.nodes.node_states import NodeStates
 from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.nodes.secrets import Secrets
+from swarmlet.coordinator.nodes.usage_recorder import UsageRecording
 from swarmlet.coordinator.notifications.outbox import Outbox
 from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.port_proxy import PortProxy
@@ -164,6 +166,7 @@ class Wiring:
             self.members.connections_by_node, self._connection, lambda uid: cluster.nodes[uid].state_reason
         )
         self.hub = hub = Hub(engine, mesh, clock, tasks, peers, state_writer.apply)
+        hub.happenings.name_of = cluster.called
         self.members.on_removed(hub.removed)
         state_writer.on_changed(hub.changed)
         state_writer.on_changed(partial(work_events.follow, hub.happenings, cluster))
@@ -226,9 +229,10 @@ class Wiring:
         )
         carried.on_refused = self.port_checks.refused
         state_writer.on_changed(self.port_checks.changed)
-        self.recording = Recording(
-            cluster, self.members.heartbeats, clock, config.directory / coordinator_paths.HISTORY
-        )
+        history = config.directory / coordinator_paths.HISTORY
+        self.recording = Recording(cluster, self.members.heartbeats, clock, history)
+        self.usage_recording = UsageRecording(cluster, self.members, clock, history)
+        self.event_recording = EventRecording(hub.happenings, history, snapshot.cluster.cluster_id)
         self.collecting = LogCollector(
             cluster,
             self.members.output,

@@ -264,6 +264,13 @@ class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
     folder: str
 
 
+class BackupFileTarget(StreamTarget, frozen=True, tag="backup-file"):
+    """The bytes of the backup ``name`` in a lent ``folder``: an ``Offer``, every ``Chunk``, and ``Done``."""
+
+    name: str
+    folder: str
+
+
 class SummaryPart(msgspec.Struct, frozen=True, tag="summary"):
     """All of a backup except its volumes and uploads."""
 
@@ -303,9 +310,13 @@ class ProgressTarget(StreamTarget, frozen=True, tag="progress"):
 
 
 class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
-    """The newest backups in a lent ``folder``; the answer is the bytes of each by its name."""
+    """The newest backups in a lent ``folder``; the answer is the bytes of each by its name.
+
+    With ``verified`` each is a pair of its bytes and whether it is verified; agents of 75a9d9a9 ignore that.
+    """
 
     folder: str
+    verified: bool = False
 
 
 class MarkTarget(StreamTarget, frozen=True, tag="mark"):
@@ -340,6 +351,7 @@ TransferTarget = (
     | InstallTarget
     | ArchiveTarget
     | FetchTarget
+    | BackupFileTarget
     | BackupsTarget
     | MarkTarget
     | BackupPartTarget

@@ -133,12 +133,16 @@ class UploadView(View, frozen=True, kw_only=True):
 
 
 class BackupView(msgspec.Struct, frozen=True, kw_only=True):
-    """A file in a lent folder that has the ``name`` of a backup of the application ``app``."""
+    """A file in a lent folder that has the ``name`` of a backup of the application ``app``.
+
+    It is ``verified`` if its node has read it back whole, and has not found it changed or damaged since.
+    """
 
     name: str
     app: str
     made_ms: int
     size: int
+    verified: bool = False
 
 
 class BackupList(View, frozen=True, kw_only=True):

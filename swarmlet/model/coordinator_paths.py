@@ -21,7 +21,7 @@ CONTENT = "content"
 PROGRAMS = "programs"
 #: The kept output of workloads, in the coordinator's data directory.
 LOGS = "logs"
-#: The measurements of nodes of the last week.
+#: The recent events, and the measurements of nodes and services.
 HISTORY = "history"
 #: The backup of volumes that passes through the coordinator during a restore.
 RESTORING = "restoring"

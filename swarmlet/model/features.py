@@ -108,6 +108,9 @@ BACKUP_LISTS: Final = "backup-lists"
 #: Checks a backup in a lent folder and sends parts of it, and tells how far a copy is.
 BACKUP_PARTS: Final = "backup-parts"
 
+#: Sends a backup in a lent folder byte for byte.
+BACKUP_FILES: Final = "backup-files"
+
 #: Copies volumes into shared folders.
 FOLDER_COPIES: Final = "folder-copies"
 
@@ -352,6 +355,7 @@ FEATURES: tuple[Feature, ...] = (
     Feature(EXACT_COPIES, "copying sparse files and extended attributes", _none),
     Feature(BACKUP_LISTS, "listing backups", _none),
     Feature(BACKUP_PARTS, "verifying backups", _none),
+    Feature(BACKUP_FILES, "downloading backups", _none),
     Feature(FOLDER_COPIES, "copying volumes into host folders", _none),
     Feature("mounts", "volumes that several workloads share, or that start with files", _needs_mounts),
     Feature(

@@ -63,3 +63,17 @@ class HistoryView(View, frozen=True, kw_only=True):
     temperature_c: _Values
     disk_free: _Values
     network: _Values
+
+
+class WorkloadHistoryView(View, frozen=True, kw_only=True):
+    """The usage of all replicas of a service at equal intervals, oldest first; ``None`` for unknown values.
+
+    The first value is of ``from_ms``, and each other ``step_ms`` after the one before. A ``cpu_permille`` of
+    1000 is one core, and ``memory_used`` is in bytes. Replicas on nodes that are offline or in low-data mode
+    do not count. Tasks and scheduled workloads have no values.
+    """
+
+    from_ms: int
+    step_ms: int
+    cpu_permille: tuple[int | None, ...]
+    memory_used: tuple[int | None, ...]

@@ -1,4 +1,4 @@
-"""Copies a whole backup out of a folder, for a restore that its node cannot serve by itself."""
+"""Copies a whole backup out of a folder, for a download or a restore that its node cannot serve by itself."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ import os
 from functools import partial
 from typing import IO, Final
 
+from swarmlet.errors import Code, error
 from swarmlet.transfer.backup_folder import opened_backup, reading
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.holes import with_zeros
-from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
+from swarmlet.transfer.messages import CHUNK, Chunk, Done, Entry, EntryKind, Offer, Tree, packed
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging
 from swarmlet.transfer.tree_reader import Item
@@ -31,6 +32,25 @@ def send_backup(channel: Channel, folder: str, name: str) -> None:
         sender.begin_pass(size)
         sender.send_tree(Tree(_SOURCE), (root, Item(entry, lambda: iter(partial(file.read, CHUNK), b""))))
         sender.finish(whole=True)
+
+
+def send_file(channel: Channel, folder: str, name: str) -> None:
+    """Send every byte of a backup in order, so that the receiver needs no disk.
+
+    Raises:
+        SwarmletError: As :func:`send_backup`; also if the file changes meanwhile.
+    """
+    with reading(folder), opened_backup(folder, name) as (found, file):
+        before = os.fstat(file.fileno())
+        channel.send(packed(Offer(found, before.st_size)))
+        left = before.st_size
+        while left and (data := file.read(min(CHUNK, left))):
+            channel.send(packed(Chunk(data)))
+            left -= len(data)
+        after = os.fstat(file.fileno())
+        if left or (after.st_size, after.st_mtime_ns) != (before.st_size, before.st_mtime_ns):
+            raise error(Code.TRANSFER_FAILED, detail=f"{found} was changed during the download")
+        channel.send(packed(Done(whole=True)))
 
 
 def write_backup(staged: Staging, file: IO[bytes]) -> str:

@@ -21,19 +21,19 @@ BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
 MOST_LISTED: Final = 2000
 
 
-def sizes_of_backups(folder: str) -> dict[str, int]:
-    """Return the bytes of the newest backups by their names.
+def newest_backups(folder: str) -> dict[str, os.stat_result]:
+    """Return the status of the newest backups by their names.
 
     Raises:
         SwarmletError: ``SWL-576``: the folder cannot be read.
     """
-    sizes = {}
+    found = {}
     with reading(folder):
         for name in [*_backups(folder)][:MOST_LISTED]:
             with contextlib.suppress(FileNotFoundError):  # a newer one took its place
                 if stat.S_ISREG((status := os.lstat(f"{folder}/{name}")).st_mode):
-                    sizes[name] = status.st_size
-    return sizes
+                    found[name] = status
+    return found
 
 
 @contextlib.contextmanager

@@ -253,7 +253,7 @@ class Runner:
             from swarmlet.workloads.results import sender  # noqa: PLC0415 - most agents are never asked
 
             return sender.serve(self._drivers.results(), target)
-        from swarmlet.workloads.usage import measurement  # noqa: PLC0415 - most agents are never asked
+        from swarmlet.workloads.usage import measurement  # noqa: PLC0415 - an idle agent is never asked
 
         if isinstance(target, VolumesTarget):
             return measurement.volumes(self._drivers.volumes, target)

@@ -7,6 +7,7 @@ import shutil
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -23,9 +24,13 @@ from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.host.own_address import OwnAddress
+from swarmlet.coordinator.host.record_file import RecordFile
 from swarmlet.coordinator.kube.records import opened
+from swarmlet.coordinator.mesh.event_recorder import EventRecording
+from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.nodes.history_recorder import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
+from swarmlet.coordinator.state.service_history import Measured, Saved, ServiceHistory
 from swarmlet.coordinator.store import node_updates, objects, queries, revisions
 from swarmlet.coordinator.store.dismissals import dismissals
 from swarmlet.coordinator.store.pasted_files import pasted
@@ -51,6 +56,7 @@ from swarmlet.workloads.containers.images.fetched_images import FetchedImages
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
+from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.persistence.volume_notes import About, Notes
 from swarmlet.workloads.resources.single_files import Note, read_note
 from tests import trees
@@ -431,3 +437,20 @@ def test_the_files_of_off_site_copies_and_of_verified_backups_open(tmp_path: Pat
     assert restore_backup(str(wrapped), tmp_path / "cluster", keys.passphrase.encode).manifest.cluster_id
     about = msgspec.json.decode((tmp_path / "about").read_bytes(), type=About)
     assert (about.backed_up_ms, about.verified.folder) == (1_798_000_000_000, "backups")
+
+
+async def test_events_graphs_and_the_record_of_verified_backups_open() -> None:
+    sample, events, services = RELEASED / "history-1", Happenings(0), ServiceHistory()
+    await EventRecording(events, sample, "ab" * 16).restore()
+    assert [(one.what, one.node, one.workload) for one in events.after(0, 9, with_work=True)] == [
+        ("down", "pi", ""),
+        ("deployed", "", "web"),
+    ]
+    saved, measured = await RecordFile(sample / "services.1", Measured | Saved, "ab" * 16, 0).read()
+    assert measured.services == ((("shop", "web"), 5, (250, 2e6)),)
+    services.add(saved)
+    assert (services.saved(), saved.week[0]) == ([saved], 6_000_000)
+    (file,) = HistoryFiles(sample / "hour").paths()
+    assert [at_s for at_s, _ in records(file.read_bytes())] == [1_800_000_000]
+    backup = {"shop-20270115T080000Z.tar": SimpleNamespace(st_size=10240, st_mtime_ns=7)}
+    assert VerifiedBackups(sample).among("/srv/backups", backup) == {*backup}

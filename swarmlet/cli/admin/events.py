@@ -45,7 +45,7 @@ def add_events(parser: Parser) -> None:
 
 
 def events(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
-    """Show what happened to nodes since the coordinator started, by lease and by gossip; oldest first."""
+    """Show what has happened to nodes recently, by lease and by gossip; oldest first."""
     if args.send is not None:
         api.cluster.send_event(EventRequest(text=args.send))
         render.say(

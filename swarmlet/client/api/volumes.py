@@ -68,6 +68,10 @@ class VolumesRoutes(Routes):
         """Return the backups in a lent folder; ``node`` is needed where several lend it."""
         return self._transport.get(BackupList, f"/v1/folders/{part(folder)}/backups", node=node)
 
+    def download_backup(self, folder: str, name: str, node: str = "") -> Iterator[bytes]:
+        """Yield the bytes of a backup in a lent folder; ``node`` is needed where several lend it."""
+        return self._transport.stream(f"/v1/folders/{part(folder)}/backups/{part(name)}", node=node)
+
     def restore_backup(self, name: str, request: FolderRestoreRequest) -> TransferList:
         """Begin to restore a backup that lies in a lent folder."""
         return self._transport.change(TransferList, "POST", f"/v1/backups/{part(name)}/restore", request)

@@ -24,7 +24,7 @@ from swarmlet.coordinator.control import (
     tokens,
     volumes,
 )
-from swarmlet.coordinator.control.contents import MOST_BYTES, Incoming
+from swarmlet.coordinator.control.contents import MOST_BYTES, Download, Incoming
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.listing import Listing
@@ -33,6 +33,7 @@ from swarmlet.coordinator.control.workloads import (
     leased,
     status,
     streams,
+    usages,
 )
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.call import Call, Nothing, Query
@@ -65,7 +66,7 @@ from swarmlet.model.requests import (
 from swarmlet.model.states import FINISHED
 from swarmlet.model.text import printable
 from swarmlet.model.uploads import ContentView
-from swarmlet.model.usage import HistoryView
+from swarmlet.model.usage import HistoryView, WorkloadHistoryView
 from swarmlet.model.views import (
     ClusterView,
     NodeView,
@@ -189,10 +190,19 @@ async def set_availability(call: Call[AvailabilityRequest]) -> NodeView:
 
 async def node_history(call: Call[None]) -> HistoryView:
     """``GET /v1/nodes/{ref}/history``."""
-    span = call.query.get("span", "hour")
+    return await node_metrics.history(call.context, call.ref, week=_is_week(call.query))
+
+
+async def workload_history(call: Call[None]) -> WorkloadHistoryView:
+    """``GET /v1/workloads/{ref}/history``."""
+    return await usages.history(call.context, call.ref, week=_is_week(call.query))
+
+
+def _is_week(query: Query) -> bool:
+    span = query.get("span", "hour")
     if span not in {"hour", "week"}:
         raise invalid_request(f"span is {span[:40]!r}: it must be hour or week", "span=hour")
-    return await node_metrics.history(call.context, call.ref, week=span == "week")
+    return span == "week"
 
 
 async def agent_lines(call: Call[None]) -> AsyncGenerator[bytes, None]:
@@ -349,6 +359,14 @@ async def list_backups(call: Call[None]) -> BackupList:
 
     request = FetchRequest(folder=call.ref[:255], node=call.query.get("node", "")[:255])
     return await from_backups.listing(call.context, request)
+
+
+async def download_backup(call: Call[None]) -> Download:
+    """``GET /v1/folders/{ref}/backups/{name}``."""
+    from swarmlet.coordinator.control.restores import downloads  # noqa: PLC0415 - as above
+
+    request = FetchRequest(folder=call.ref[:255], node=call.query.get("node", "")[:255])
+    return await downloads.download(call.context, call.params["name"], request)
 
 
 async def upload_backup(call: Call[Incoming]) -> UploadView:

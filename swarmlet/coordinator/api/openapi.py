@@ -19,7 +19,7 @@ from swarmlet.coordinator.api.live import Live, Shell
 from swarmlet.coordinator.api.routes import BEFORE, MAX_KEY, ROUTES, SAFE, Route
 from swarmlet.coordinator.control import paging
 from swarmlet.coordinator.control.access.roles import Role
-from swarmlet.coordinator.control.contents import MOST_BYTES
+from swarmlet.coordinator.control.contents import MOST_BYTES, Download
 from swarmlet.coordinator.control.logs.replica_text import LATEST_MS, MOST_LINES
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http.long_answers import MARK
@@ -152,6 +152,12 @@ _STREAMS: Final[dict[object, dict[str, Object]]] = {
                 }
             },
             "content": {"text/plain": {"schema": _TEXT}},
+        }
+    },
+    Download: {
+        "200": {
+            "description": "The file. After a failure the connection closes before `Content-Length` bytes.",
+            "content": {"application/x-tar": {}},
         }
     },
     Upgrade: {"101": {"description": f"The connection switches to a raw byte stream (`{PROTOCOL}`)."}},

@@ -32,6 +32,7 @@ from swarmlet.coordinator.control import (
     volumes,
 )
 from swarmlet.coordinator.control.access.roles import Role
+from swarmlet.coordinator.control.contents import Download
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.listing import Listing
@@ -120,7 +121,7 @@ from swarmlet.model.uploads import (
     SecretList,
     SecretView,
 )
-from swarmlet.model.usage import HistoryView, UsageList
+from swarmlet.model.usage import HistoryView, UsageList, WorkloadHistoryView
 from swarmlet.model.versions import RollbackRequest, VersionList
 from swarmlet.model.views import (
     AuditList,
@@ -145,7 +146,14 @@ from swarmlet.model.workload_requests import SubmitRequest
 Handler = Callable[
     [Call[Any]],
     Awaitable[
-        View | msgspec.Raw | AsyncGenerator[bytes, None] | Listing[Any] | Upgrade | live.Live | live.Shell
+        View
+        | msgspec.Raw
+        | AsyncGenerator[bytes, None]
+        | Listing[Any]
+        | Download
+        | Upgrade
+        | live.Live
+        | live.Shell
     ],
 ]
 
@@ -164,7 +172,8 @@ class Route(NamedTuple):
         role: The least role of a sender.
         handler: Its ``Operation``, or a function that reads the request and calls one.
         summary: What the route does; the packed programs have no docstrings to take it from.
-        response: The type of the answer in JSON; ``bytes`` for text, or ``Upgrade``, ``Live``, ``Shell``.
+        response: The type of the answer in JSON; ``bytes`` for text, or ``Download``, ``Upgrade``, ``Live``,
+            ``Shell``.
         body: The type of the request in JSON; ``bytes`` for an upload.
         query: The accepted parameters; any other one is refused, as unknown fields are.
         exec: Whether the route leads into replicas, which needs a right of its own.
@@ -328,6 +337,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Measure the resource usage of all replicas", UsageList, part=True),
     Route("GET", "/v1/workloads/{ref}/usage", _VIEWER, Operation(usages.usage),
           "Measure the resource usage of a workload's replicas", UsageList, part=True),
+    Route("GET", "/v1/workloads/{ref}/history", _VIEWER, handlers.workload_history,
+          "Read a service's past CPU and memory usage", WorkloadHistoryView, query=("span",), part=True),
     Route("POST", "/v1/workloads/{ref}/exec", _OPERATOR, Operation(streams.execute),
           "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True),
     Route("POST", "/v1/workloads/{ref}/one-off", _OPERATOR, Operation(one_offs.submit),
@@ -418,6 +429,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "List the host folders that nodes share", FolderList, part=True),
     Route("GET", "/v1/folders/{ref}/backups", _ADMIN, handlers.list_backups,
           "List the backups in a host folder", BackupList, query=("node",)),
+    Route("GET", "/v1/folders/{ref}/backups/{name}", _ADMIN, handlers.download_backup,
+          "Download a backup from a host folder as a tar file", Download, query=("node",)),
     Route("DELETE", "/v1/nodes/{ref}/volumes/{workload}/{replica}/{name}", _OPERATOR, handlers.remove_volume,
           "Remove a volume", VolumeList, Nothing),
     Route("GET", "/v1/transfers", _VIEWER, Operation(transfers.listing),

@@ -24,6 +24,7 @@ from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, Route
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
+from swarmlet.coordinator.control.contents import Download
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.http import answers
@@ -119,7 +120,8 @@ def _endpoint(route: Route, sections: Sections, boards: Boards, gate: Authentica
                 return await live.answer(request, answer, boards)
         if isinstance(answer, live.Shell):
             raise live.no_websocket(", or use  stratoswarm exec")
-        with whole.watches.held(access.actor) if call.query.flag("follow") else contextlib.nullcontext():
+        is_lasting = isinstance(answer, Download) or call.query.flag("follow")
+        with whole.watches.held(access.actor) if is_lasting else contextlib.nullcontext():
             return await stream(request, answer, whole.stopping)
 
     return endpoint

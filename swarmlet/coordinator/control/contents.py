@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import NamedTuple, Protocol
 
@@ -35,6 +36,21 @@ class Source(Protocol):
 
     def close(self) -> None:
         """Read no more."""
+
+
+class OpenFile(NamedTuple):
+    """A file of ``size`` bytes; ``pieces`` raises before its last piece if the file is not whole."""
+
+    size: int
+    pieces: AsyncIterator[bytes]
+
+
+class Download(NamedTuple):
+    """A file for the caller to save; ``name`` has only characters that are safe in a header."""
+
+    name: str
+    content_type: str
+    opened: AbstractAsyncContextManager[OpenFile]
 
 
 class Incoming(NamedTuple):

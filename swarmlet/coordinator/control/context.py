@@ -28,6 +28,7 @@ from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
 from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.coordinator.state.service_history import ServiceHistory
 from swarmlet.coordinator.state.state_writer import Listener, StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import AnyCommand
@@ -125,6 +126,8 @@ class Services:
     program: OwnProgram
     #: The measurements of nodes.
     history: History = field(default_factory=History)
+    #: The usage of services.
+    service_history: ServiceHistory = field(default_factory=ServiceHistory)
     #: The answers that go on until their client leaves.
     watches: Watches = field(default_factory=Watches)
     #: The files that people of a part of the cluster have uploaded.

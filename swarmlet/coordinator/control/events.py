@@ -31,7 +31,7 @@ async def listing(
     with_work: bool = False,
     about: str = "",
 ) -> Listing[Happening]:
-    """List the events of nodes since this coordinator started, oldest first.
+    """List the recent events of nodes, oldest first.
 
     A cursor is the number of an event. With ``limit`` alone, the answer has the newest events. With ``after``
     too, it has the first events after that number, so that a client that reads page by page misses none.
@@ -57,7 +57,7 @@ def _show_events(context: Context, part: Sequence[Happening]) -> list[EventView]
             at_ms=event.at_ms,
             source=event.source,
             what=event.what,
-            node=nodes[event.node_uid].name if event.node_uid in nodes else event.node_uid,
+            node=nodes[event.node_uid].name if event.node_uid in nodes else event.node or event.node_uid,
             detail=event.detail,
             workload=event.workload or UNSET,
             workload_id=event.workload_id or UNSET,

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
-from swarmlet.coordinator.state.backup_folders import backup_node_state
+from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
@@ -21,7 +21,7 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import PAST, NodeState, start_or_remove
-from swarmlet.model.names import few
+from swarmlet.model.names import few, to_node_name
 from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -153,6 +153,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
                 used_by, limit = record.assignment_id, volume.size_mb
     app, service = _names_in_application(cluster, kept.workload)
     is_removed = backup_node_state(cluster, kept) in PAST
+    is_damaged = is_backup_damaged(cluster, to_node_name(app) or kept.workload, kept)
     return VolumeView(
         name=kept.name,
         workload=kept.workload,
@@ -167,7 +168,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         lost=kept.lost,
         app=app,
         service=service,
-        verified=bool(kept.verified) and not is_removed,
+        verified=bool(kept.verified) and not is_removed and not is_damaged,
         backup_removed=is_removed,
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )

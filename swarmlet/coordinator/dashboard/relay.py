@@ -32,7 +32,7 @@ _PROOF_S: Final = 2.0
 _CONNECT_S: Final = 5.0
 _LONGEST: Final = 64 * 1024
 _PASSED_ON: Final = ("Idempotency-Key", "Content-Type", "Content-Length")
-_ANSWERED: Final = ("Content-Type", "Failure-Mark")
+_ANSWERED: Final = ("Content-Type", "Content-Length", "Content-Disposition", "Failure-Mark")
 #: Takes the JSON of a request, and returns that of its answer.
 Action = Callable[[bytes], bytes]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Collection, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
@@ -39,6 +39,16 @@ async def wait_for_first(*awaited: Awaitable[object]) -> None:
         await cancel_all(tasks)
     for task in done:
         task.result()
+
+
+async def finish_in_thread(work: Callable[[], T]) -> T:
+    """Return the result of short work on a thread; a cancellation waits for it, so nothing overtakes it."""
+    result = asyncio.get_running_loop().run_in_executor(None, work)
+    try:
+        return await asyncio.shield(result)
+    except asyncio.CancelledError:
+        await asyncio.gather(result, return_exceptions=True)
+        raise
 
 
 def leaves_of(failure: BaseException) -> Iterator[BaseException]:

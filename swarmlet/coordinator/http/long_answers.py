@@ -1,4 +1,4 @@
-"""Sends long answers piece by piece: lists in slices, and text as it arrives.
+"""Sends long answers piece by piece: lists in slices, and files and text as they arrive.
 
 Text goes on until it ends, the client disconnects or the coordinator stops. Text is a workload's own, and
 must not be mistaken for a message of the coordinator. So a failure follows a mark that the workload cannot
@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import secrets
 from collections.abc import AsyncGenerator
 from typing import Any
 
 from aiohttp import web
 
+from swarmlet.coordinator.control.contents import Download
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.host.tasks import cancel_all
 from swarmlet.coordinator.http import answers
@@ -25,18 +27,51 @@ MARK = "Failure-Mark"
 #: Bytes of a listing that are sent together; a shorter one is sent with its length.
 _PIECE = 256 * 1024
 
+logger = logging.getLogger(__name__)
+
 
 async def stream(
-    request: web.Request, answer: AsyncGenerator[bytes, None] | Listing[Any], stopping: asyncio.Event
+    request: web.Request,
+    answer: AsyncGenerator[bytes, None] | Listing[Any] | Download,
+    stopping: asyncio.Event,
 ) -> web.StreamResponse:
-    """Answer with text or with a listing.
+    """Answer with text, a listing or a file.
 
     Raises:
         SwarmletError: As the text does before its first chunk.
     """
     if isinstance(answer, Listing):
         return await _send_listing(request, answer)
+    if isinstance(answer, Download):
+        return await _send_file(request, answer)
     return await _send_text(request, answer, stopping)
+
+
+async def _send_file(request: web.Request, download: Download) -> web.StreamResponse:
+    """Answer with a file and its length. A later failure aborts the connection before the last byte.
+
+    Raises:
+        SwarmletError: The file cannot be opened.
+    """
+    async with download.opened as file:
+        headers = {
+            "Content-Disposition": f'attachment; filename="{download.name}"',
+            "Cache-Control": "no-store",
+        }
+        response = web.StreamResponse(headers=headers)
+        response.content_type, response.content_length = download.content_type, file.size
+        await response.prepare(request)
+        is_whole = False
+        try:
+            async for piece in file.pieces:
+                await response.write(piece)
+            is_whole = True
+        except SwarmletError as failure:
+            logger.warning("a download failed", extra={"file": download.name, "why": str(failure)})
+        finally:
+            if not is_whole and request.transport is not None:
+                request.transport.abort()
+    return response
 
 
 async def _send_listing(request: web.Request, listing: Listing[Any]) -> web.StreamResponse:

@@ -151,7 +151,7 @@ class Objects:
     def _events(self) -> Iterator[Object]:
         if not self._context.access.scope and self._selection.namespace in {"", DEFAULT}:
             for happening in self._context.services.mesh.happenings.after(0, MOST):
-                yield events.node_event(happening, self._cluster.called(happening.node_uid))
+                yield events.node_event(happening, self._cluster.called(happening.node_uid) or happening.node)
         around = Objects(
             self._context, self._all_owners, self._records, Selection(self._selection.namespace), self._probes
         )

@@ -379,7 +379,9 @@ class Hub:
 
     def volume_event(self, what: str, node_uid: str, detail: str) -> None:
         """Add the loss of a node's volume to the events, or the end of that loss."""
-        self.happenings.add(self._clock.wall_ms(), "volumes", what, node_uid, detail)
+        # Each start finds the lost volumes anew.
+        if what != "volume-lost" or not self.happenings.was_restored(what, node_uid, detail):
+            self.happenings.add(self._clock.wall_ms(), "volumes", what, node_uid, detail)
 
     def update_event(self, what: str, node_uid: str, detail: str) -> None:
         """Add a step in the update of a node's agent to the events."""

@@ -1,15 +1,21 @@
 """Keeps the newest events about nodes, from their leases and from gossip, and about workloads. Pure.
 
-The events are in memory and limited. They are for display; the command log has all decisions.
+The events are limited, and ``event_recorder.py`` saves them. They are for display; the command log has all
+decisions.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 #: Most events that are kept of nodes, and as many of workloads.
 MOST: Final = 1000
+#: Most characters in the detail of an event.
+_MOST_DETAIL: Final = 2000
+#: Is stored in place of a message that a user has broadcast, which may contain anything.
+_UNSTORED: Final = "(the text of a message is not kept when the coordinator restarts)"
 
 
 class Happening(NamedTuple):
@@ -24,6 +30,7 @@ class Happening(NamedTuple):
         detail: The reason, or the text of a user's event.
         workload_id: The workload that the event is about.
         workload: Its name.
+        node: The name that the node had at the time, for when it has been removed.
     """
 
     sequence: int
@@ -34,6 +41,11 @@ class Happening(NamedTuple):
     detail: str
     workload_id: str = ""
     workload: str = ""
+    node: str = ""
+
+
+#: An event with its key among those of workloads, which is empty for an event of a node.
+StoredEvent = tuple[str, Happening]
 
 
 class Happenings:
@@ -46,12 +58,36 @@ class Happenings:
     def __init__(self, first: int) -> None:
         self._kept: deque[Happening] = deque(maxlen=MOST)
         self._of_work: dict[str, Happening] = {}
-        self._last = first
+        #: The number of the newest event, and that of the newest one from before the start.
+        self.last = self._restored = first
+        #: Returns the name of a node.
+        self.name_of: Callable[[str], str] = lambda _node_uid: ""
+        #: Is called after each new event.
+        self.on_added: Callable[[], None] = lambda: None
 
     def add(self, at_ms: int, source: str, what: str, node_uid: str, detail: str = "") -> None:
         """Add an event."""
-        self._last += 1
-        self._kept.append(Happening(self._last, at_ms, source, what, node_uid, detail))
+        self._add("", Happening(0, at_ms, source, what, node_uid, detail))
+
+    def _add(self, key: str, event: Happening) -> None:
+        self.last += 1
+        name = self.name_of(event.node_uid)
+        self._keep(key, event._replace(sequence=self.last, detail=_cut(event.detail), node=name))
+        self.on_added()
+
+    def _keep(self, key: str, event: Happening) -> None:
+        if not key:
+            self._kept.append(event)
+            return
+        self._of_work.pop(key, None)
+        self._of_work[key] = event
+        if len(self._of_work) > MOST:
+            del self._of_work[next(iter(self._of_work))]
+
+    def was_restored(self, what: str, node_uid: str, detail: str) -> bool:
+        """Return whether a node had this very event before the coordinator started."""
+        earlier = (event for event in self._kept if event.sequence <= self._restored)
+        return any((one.what, one.node_uid, one.detail) == (what, node_uid, _cut(detail)) for one in earlier)
 
     def add_notice(self, at_ms: int, node_uid: str, notice: str) -> None:
         """Add an event if a node's notice of interruption came, changed or was withdrawn."""
@@ -71,13 +107,8 @@ class Happenings:
 
     def add_of_work(self, key: str, event: Happening) -> None:
         """Add an event of a workload in place of the last with its key, unless that one says the same."""
-        if key in self._of_work and self._of_work[key].detail == event.detail:
-            return
-        self._last += 1
-        self._of_work.pop(key, None)
-        self._of_work[key] = event._replace(sequence=self._last)
-        if len(self._of_work) > MOST:
-            del self._of_work[next(iter(self._of_work))]
+        if key not in self._of_work or self._of_work[key].detail != _cut(event.detail):
+            self._add(key, event)
 
     def after(
         self, sequence: int, most: int, *, with_work: bool = False, about: str = ""
@@ -88,3 +119,25 @@ class Happenings:
             one for one in events if one.sequence > sequence and about in {"", one.node_uid, one.workload_id}
         ]
         return tuple(newer[-most:])
+
+    def to_store(self, after: int = 0) -> list[StoredEvent]:
+        """Return the events after a number as they may be written to a disk.
+
+        Apart from users' messages, details are fixed texts or quote what the database holds unencrypted.
+        """
+        events = (*(("", event) for event in self._kept), *self._of_work.items())
+        return [
+            (key, event._replace(detail=_UNSTORED) if event.what == "event" else event)
+            for key, event in events
+            if event.sequence > after
+        ]
+
+    def restore(self, stored: Iterable[StoredEvent]) -> None:
+        """Take back events from :meth:`to_store`, before any new one is added."""
+        for sequence, (key, event) in sorted({one[1].sequence: one for one in stored}.items()):
+            self._keep(key, event)
+            self.last = self._restored = max(self.last, sequence)
+
+
+def _cut(detail: str) -> str:
+    return detail if len(detail) <= _MOST_DETAIL else f"{detail[: _MOST_DETAIL - 3]}..."

@@ -23,6 +23,7 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
 from swarmlet.link.stream_targets import (
     AnyTarget,
+    BackupFileTarget,
     BackupPartTarget,
     BackupsTarget,
     CommandTarget,
@@ -40,6 +41,7 @@ from swarmlet.link.stream_targets import (
     VolumesTarget,
 )
 from swarmlet.model.features import (
+    BACKUP_FILES,
     BACKUP_LISTS,
     BACKUP_PARTS,
     COMMANDS,
@@ -66,6 +68,7 @@ _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
     OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS), BackupsTarget: BACKUP_LISTS,
     BackupPartTarget: BACKUP_PARTS, ProgressTarget: BACKUP_PARTS, FolderCopiesTarget: FOLDER_COPIES,
+    BackupFileTarget: BACKUP_FILES,
 }  # fmt: skip
 
 Spawn = Callable[[Coroutine[Any, Any, None]], object]

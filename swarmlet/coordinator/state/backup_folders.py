@@ -49,6 +49,14 @@ def limited_reader(cluster: ClusterState, folder: str) -> tuple[WorkloadRecord, 
     return None
 
 
+def is_backup_damaged(cluster: ClusterState, app: str, volume: Kept) -> bool:
+    """Return whether the last backup of a volume of an application was found damaged."""
+    if not volume.verified:
+        return False
+    backup = volume.verified.node_uid, volume.verified.folder, app, volume.backed_up_ms // 1000
+    return backup in cluster.damaged_backups
+
+
 def backup_node_state(cluster: ClusterState, volume: Kept) -> NodeState | None:
     """Return the state of the node that has a volume's last backup in a folder, if one has."""
     if not volume.verified or not volume.verified.node_uid:

@@ -118,6 +118,8 @@ class ClusterState:
         self.ailments: dict[str, tuple[str, ...]] = {}
         #: When each folder, by its node's uid and its name, last got a backup from this coordinator.
         self.backups_written_ms: dict[tuple[str, str], int] = {}
+        #: The backups that were found damaged: a node's uid, its folder, the app, and the Unix second.
+        self.damaged_backups: set[tuple[str, str, str, int]] = set()
         #: Whether each replica that should listen does so; ``None`` until it was tried (``port_checks.py``).
         self.listening: dict[str, bool | None] = {}
         #: The closed ports of the replicas that have others open.

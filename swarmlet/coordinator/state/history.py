@@ -1,14 +1,14 @@
 """Keeps the measurements of nodes of the last hour and the last week, in a limited amount of memory. Pure.
 
-Each value has 16 bits. With more nodes there are fewer values per node, further apart. The values of the week
-can be taken out and restored; those of the hour are only in memory, so that no disk is written so often.
+Each value has 16 bits. With more nodes there are fewer values per node, further apart. The values can be
+taken out and restored.
 """
 
 from __future__ import annotations
 
 import math
 from array import array
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.model.health import Reading
@@ -141,14 +141,20 @@ class History:
         """Return the time of the week's last finished step, and the packed values that nodes have of it."""
         step = WEEK[0] * self._scale
         number = int(now_s // step) - 1
-        weeks = ((uid, course.week) for uid, course in self._courses.items() if course.week.last == number)
-        return number * step, {uid: week.packed[week.place(number)] for uid, week in weeks}
+        return number * step, _packed_at(number, ((uid, one.week) for uid, one in self._courses.items()))
 
-    def restore(self, node_uid: str, at_s: int, numbers: Sequence[int]) -> None:
-        """Add packed values of :meth:`finished`, the oldest first."""
-        week = self._course(node_uid, at_s).week
-        if at_s // week.step > week.last:
-            week.put_packed(at_s // week.step, numbers)
+    def current(self, now_s: float) -> tuple[int, dict[str, Sequence[int]]]:
+        """Return the same for the current step of the hour."""
+        number = int(now_s // self.step_s)
+        hours = ((uid, course.hour) for uid, course in self._courses.items())
+        return number * self.step_s, _packed_at(number, hours)
+
+    def restore(self, node_uid: str, at_s: int, numbers: Sequence[int], *, week: bool = True) -> None:
+        """Add packed values of :meth:`finished`, or else of :meth:`current`; the oldest first."""
+        course = self._courses.get(node_uid) or self._course(node_uid, at_s)
+        series, self.begun_s = course.week if week else course.hour, min(self.begun_s, at_s)
+        if at_s // series.step > series.last:
+            series.put_packed(at_s // series.step, numbers)
 
     def keep(self, node_uids: Collection[str]) -> None:
         """Remove the histories of all other nodes."""
@@ -172,6 +178,12 @@ class History:
             self._scale *= 2
             for course in self._courses.values():
                 course.hour, course.week = course.hour.halved(), course.week.halved()
+
+
+def _packed_at(step_number: int, series: Iterable[tuple[str, _Series]]) -> dict[str, Sequence[int]]:
+    """Return the packed values of the nodes whose newest step is this one, unless all are unknown."""
+    newest = ((uid, one.packed[one.place(step_number)]) for uid, one in series if one.last == step_number)
+    return {uid: numbers for uid, numbers in newest if numbers != _GAP}
 
 
 def mean(values: Collection[Values]) -> Values:

@@ -9,6 +9,7 @@ import msgspec
 
 from swarmlet.clock import spoken
 from swarmlet.coordinator.store import commands, revisions, work_commands
+from swarmlet.coordinator.store.backup_records import DAMAGED
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import few
@@ -57,7 +58,12 @@ _AVAILABILITY: Final = {
     "cordoned": "kept new workloads off {}",
     "draining": "moved the workloads off {}",
 }
-_COPIES: Final = {"volume backup": "backed up {}", "volume restore": "restored {}", "migrate": "moved {}"}
+_COPIES: Final = {
+    "volume backup": "backed up {}",
+    "volume restore": "restored {}",
+    "migrate": "moved {}",
+    "download": "downloaded the backup {}",
+}
 _STEPS: Final = {
     UpdateAction.PAUSE: "paused the update of {}",
     UpdateAction.RESUME: "resumed the update of {}",
@@ -153,6 +159,8 @@ def _labelled(command: commands.LabelNode, names: Names) -> str:
 def _entered(command: work_commands.EnterReplica, _names: Names) -> str:
     if command.volume:
         return f"removed the volume {command.volume} of {command.name} on {command.node}"
+    if not command.workload_id and command.program.startswith(DAMAGED):
+        return f"found that the backup {command.name} on {command.node} is damaged"
     if not command.workload_id:  # a backup, a restore or a move
         verb, _, target = command.program.partition(" --")
         place = target and f" ({target})"

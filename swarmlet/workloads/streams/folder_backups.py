@@ -2,30 +2,46 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
-from collections.abc import Callable
-from typing import IO, Final, NamedTuple
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
 
-from swarmlet.link.stream_targets import ArchiveTarget, BackupPartTarget, SummaryPart, Written
+from swarmlet.errors import Code, SwarmletError
+from swarmlet.link.stream_targets import ArchiveTarget, BackupPartTarget, BackupsTarget, SummaryPart, Written
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.archive import Archive
 from swarmlet.transfer.backup_parts import send_part
 from swarmlet.transfer.basis import backup_staging
 from swarmlet.transfer.channel import Channel
+from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 
 #: Seconds after its check for which a restore may begin with a backup without checking it again.
 _TRUSTED_S: Final = 600.0
 _MOST_CHECKED: Final = 100
 
 
-def write(folder: str, target: ArchiveTarget) -> Written:
+def listing(
+    folder: str, target: BackupsTarget, verified: VerifiedBackups
+) -> dict[str, int | tuple[int, bool]]:
+    """Return the answer to ``target``."""
+    files = backup_folder.newest_backups(folder)
+    if not target.verified:
+        return {name: status.st_size for name, status in files.items()}
+    whole = verified.among(folder, files)
+    return {name: (status.st_size, name in whole) for name, status in files.items()}
+
+
+def write(folder: str, target: ArchiveTarget, verified: VerifiedBackups) -> Written:
     """Write what was received as a backup, read it back, and then delete old ones."""
     name = archive.file_name(target.name, target.made_ms)
     path = f"{folder}/{name}"
     with backup_staging(folder, target.name) as staged:
         size = archive.write_archive(staged, target.sources, path, target.name, target.made_ms)
+        verified.add(folder, name, os.lstat(path))
         deleted, protected = backup_folder.prune(folder, name, target.keep, target.backed_up)
+    verified.forget(folder, deleted)
     return Written(path=path, size=size, deleted=deleted, protected=protected, verified=True)
 
 
@@ -38,7 +54,8 @@ class _Checked(NamedTuple):
 class BackupReader:
     """Sends parts of backups. A restore asks for several, and its backup is checked only once."""
 
-    def __init__(self) -> None:
+    def __init__(self, verified: VerifiedBackups) -> None:
+        self._verified = verified
         self._checked: dict[tuple[int, ...], _Checked] = {}
 
     def send(
@@ -50,8 +67,13 @@ class BackupReader:
             channel.check_aborted()
             on_progress(read, size)
 
-        with backup_folder.reading(folder), backup_folder.opened_backup(folder, target.name) as (name, file):
-            stamp = _stamp(file)
+        with (
+            backup_folder.reading(folder),
+            backup_folder.opened_backup(folder, target.name) as (name, file),
+            self._noting_damage(folder, name),
+        ):
+            status = os.fstat(file.fileno())
+            stamp = _stamp(status)
             known = self._checked.get(stamp)
             is_first = isinstance(target.part, SummaryPart)
             if known is None or (is_first and time.monotonic() - known.at_s > _TRUSTED_S):
@@ -60,13 +82,23 @@ class BackupReader:
             if not (known.is_whole or target.early):
                 archive.check_content(backup, name, progress)
                 self._keep(stamp, _Checked(backup, time.monotonic(), is_whole=True))
+                self._verified.add(folder, name, status)
             send_part(backup, name, target.part, channel)
+
+    @contextlib.contextmanager
+    def _noting_damage(self, folder: str, name: str) -> Iterator[None]:
+        """Stop counting a backup as verified if a block finds it damaged, or cannot read it."""
+        try:
+            yield
+        except (SwarmletError, OSError) as failure:
+            if isinstance(failure, OSError) or failure.code == Code.VOLUME_BACKUP_DAMAGED:
+                self._verified.forget(folder, [name])
+            raise
 
     def _keep(self, stamp: tuple[int, ...], checked: _Checked) -> _Checked:
         self._checked = dict([*self._checked.items()][-_MOST_CHECKED:]) | {stamp: checked}
         return checked
 
 
-def _stamp(file: IO[bytes]) -> tuple[int, ...]:
-    status = os.fstat(file.fileno())
+def _stamp(status: os.stat_result) -> tuple[int, ...]:
     return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns

@@ -19,6 +19,7 @@ from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import (
     Ahead,
     ArchiveTarget,
+    BackupFileTarget,
     BackupPartTarget,
     BackupsTarget,
     ExportTarget,
@@ -35,7 +36,7 @@ from swarmlet.link.stream_targets import (
 from swarmlet.model.names import is_node_name
 from swarmlet.model.spec import Folder
 from swarmlet.model.volumes import NodeVolumes
-from swarmlet.transfer import backup_fetch, backup_folder
+from swarmlet.transfer import backup_fetch
 from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.basis import backup_staging
 from swarmlet.transfer.channel import Channel
@@ -45,6 +46,7 @@ from swarmlet.transfer.threads import in_thread
 from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
 from swarmlet.workloads.driver_protocol import Replicas, Settings
 from swarmlet.workloads.persistence import unfinished_copies
+from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.volumes import Volumes
@@ -74,7 +76,8 @@ class Transfers:
         self._used = used
         self._exporter = Exporter(volumes, copies, replicas, settings.data_dir)
         self._installer = Installer(volumes, copies, replicas.runs)
-        self._reader = folder_backups.BackupReader()
+        self._verified = VerifiedBackups(settings.data_dir)
+        self._reader = folder_backups.BackupReader(self._verified)
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
         self._ahead = AheadByName()
@@ -110,7 +113,7 @@ class Transfers:
                 stream = _conversation(
                     partial(self._receive_backup, target.name, await self._backup_folder(target))
                 )
-            case FetchTarget() | BackupPartTarget():
+            case FetchTarget() | BackupFileTarget() | BackupPartTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
                 stream = _conversation(partial(self._send_backup, path, target))
             case _:
@@ -130,12 +133,12 @@ class Transfers:
         match target:
             case BackupsTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
-                return await asyncio.to_thread(backup_folder.sizes_of_backups, path)
+                return await asyncio.to_thread(folder_backups.listing, path, target, self._verified)
             case ProgressTarget():
                 return self._progress.get(target.name, (0, 0))
             case ArchiveTarget():
                 return await in_thread(
-                    partial(folder_backups.write, await self._backup_folder(target), target)
+                    partial(folder_backups.write, await self._backup_folder(target), target, self._verified)
                 )
             case FolderCopiesTarget():
                 folders = {
@@ -220,14 +223,16 @@ class Transfers:
         await in_thread(work, channel.abort)
 
     async def _send_backup(
-        self, folder: str, target: FetchTarget | BackupPartTarget, channel: Channel
+        self, folder: str, target: FetchTarget | BackupFileTarget | BackupPartTarget, channel: Channel
     ) -> None:
         def work() -> None:
             if isinstance(target, FetchTarget):
                 backup_fetch.send_backup(channel, folder, target.name)
-                return
-            with self._progress_of(target.name) as on_progress:
-                self._reader.send(folder, target, on_progress, channel)
+            elif isinstance(target, BackupFileTarget):
+                backup_fetch.send_file(channel, folder, target.name)
+            else:
+                with self._progress_of(target.name) as on_progress:
+                    self._reader.send(folder, target, on_progress, channel)
 
         await in_thread(work, channel.abort)
 

@@ -79,16 +79,19 @@ def read_text(path: str) -> str:
 @contextlib.asynccontextmanager
 async def send_usage(runs: Mapping[str, Run]) -> AsyncIterator[StreamDescriptors]:
     """Send the usage of ``runs``, by assignment, as a :class:`NodeUsage`."""
-    machine = await asyncio.to_thread(Machine)
+    leaders: dict[str, int] = {}
 
     async def measure(name: str, run: Run) -> Used | None:
         try:
-            measured = await run.used(machine)
+            measured = await run.used(lambda leader: leaders.update({name: leader}))
         except SwarmletError:  # its engine is unavailable
             return None
         return None if measured is None else Used(name, *measured)
 
     usages = await asyncio.gather(*(measure(name, run) for name, run in runs.items()))
+    if leaders:  # a node that runs only containers need not read all of its processes
+        machine = await asyncio.to_thread(Machine)
+        usages += (Used(name, *measured) for name, pid in leaders.items() if (measured := machine(pid)))
     usage = NodeUsage(SystemClock().boot(), tuple(filter(None, usages)))
     async with memory_source(msgspec.msgpack.encode(usage)) as descriptors:
         yield descriptors

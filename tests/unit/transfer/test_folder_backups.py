@@ -26,6 +26,7 @@ from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import staging
 from swarmlet.transfer.tree_reader import directory_items
+from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.streams import folder_backups
 from tests.trees import create_tree, described, trees
 from tests.unit.transfer.test_backup_fetch import fetched
@@ -64,7 +65,8 @@ def send_volume(volume: Path, folder: Path, tree: Tree = TREE) -> int:
 
 
 def write(folder: Path, day: int, keep: int = 0, backed_up: tuple[str, ...] = (TREE.name,)) -> Written:
-    return folder_backups.write(str(folder), ArchiveTarget("shop", "", ("a",), day * DAY_MS, keep, backed_up))
+    target = ArchiveTarget("shop", "", ("a",), day * DAY_MS, keep, backed_up)
+    return folder_backups.write(str(folder), target, VerifiedBackups(folder.parent))
 
 
 def back_up(volume: Path, folder: Path, day: int, **more) -> tuple[int, Path]:
@@ -106,7 +108,9 @@ def test_any_tree_is_the_same_after_every_path_that_its_bytes_can_take(tmp_path_
             sending = partial(send_part, archive.check_archive(file, path.name), path.name, ALL)
             between(sending, staging(str(place / path.stem)))
     target = BackupPartTarget("shop", "", ALL)
-    sending = partial(folder_backups.BackupReader().send, str(folder), target, lambda *_: None)
+    sending = partial(
+        folder_backups.BackupReader(VerifiedBackups(place)).send, str(folder), target, lambda *_: None
+    )
     between(sending, staging(str(place / "node-to-node")))
     send(place / "moved", directory_items(str(volume)))
     for name in (first.stem, second.stem, "node-to-node", "moved"):
@@ -208,7 +212,7 @@ def test_a_backup_that_changes_after_its_check_is_checked_again(
     volume: Path, folder: Path, tmp_path: Path
 ) -> None:
     _, path = back_up(volume, folder, 1)
-    reader, progress = folder_backups.BackupReader(), []
+    reader, progress = folder_backups.BackupReader(VerifiedBackups(tmp_path)), []
     sending = partial(
         reader.send, str(folder), BackupPartTarget("shop", "", ALL), lambda *at: progress.append(at)
     )

@@ -157,6 +157,7 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "images/{name}": Class.IMAGE,
     "secrets/{name}": Class.SECRET,
     "backups/{ref}": Class.BACKUP,
+    "backups/{name}": Class.BACKUP,
     "folders/{ref}": Class.BACKUP,
     "volumes/{workload}": Class.VOLUME_OWNER,
     "{workload}/{replica}": Class.VOLUME,

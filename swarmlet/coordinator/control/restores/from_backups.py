@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -19,6 +19,7 @@ from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.restores.placement import Restore
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.backup_records import damage_record
 from swarmlet.coordinator.transfers import backup_sources, node_copy
 from swarmlet.coordinator.transfers.backup_sources import BackupSource
 from swarmlet.coordinator.transfers.backup_upload import BackupUpload
@@ -68,22 +69,47 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
         detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
         raise invalid_request(detail, "bring that node back online, or choose another host folder") from None
     steps, items = context.services.transfers.steps, []
-    for name, size in (
-        await steps.ask(lender.node_uid, BackupsTarget(request.folder), dict[str, int])
-    ).items():
-        if found := BACKUP_NAME.fullmatch(name):
-            with contextlib.suppress(ValueError):  # its digits are no time
-                made_s = int(datetime.fromisoformat(found[2]).timestamp())
-                items.append(BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size))
+    target = BackupsTarget(request.folder, verified=True)
+    for name, about in (await steps.ask(lender.node_uid, target, dict[str, int | tuple[int, bool]])).items():
+        size, verified = (about, False) if isinstance(about, int) else about
+        if view := _view(name, size, verified=verified):
+            items.append(view)
     return BackupList(items=tuple(items[:MOST_LISTED]))
 
 
-def opened(
+def _view(name: str, size: int, *, verified: bool) -> BackupView | None:
+    """Return the view of a file, if it has the name of a backup."""
+    if found := BACKUP_NAME.fullmatch(name):
+        with contextlib.suppress(ValueError):  # its digits are no time
+            made_s = int(datetime.fromisoformat(found[2]).timestamp())
+            return BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size, verified=verified)
+    return None
+
+
+@contextlib.asynccontextmanager
+async def opened(
     context: Context, lender: NodeRecord, wanted: FetchTarget, job: Job, *, early: bool = False
-) -> contextlib.AbstractAsyncContextManager[BackupSource]:
-    """Return a backup of a lent folder for a block; once it was found whole, unless ``early``."""
+) -> AsyncIterator[BackupSource]:
+    """Yield a backup of a lent folder for a block; once it was found whole, unless ``early``."""
     parts = context.services.transfers
-    return backup_sources.in_folder(parts.steps, lender, wanted, parts.scratch, job, early=early)
+    try:
+        async with backup_sources.in_folder(
+            parts.steps, lender, wanted, parts.scratch, job, early=early
+        ) as source:
+            yield source
+    except SwarmletError as failure:
+        if failure.code == Code.VOLUME_BACKUP_DAMAGED:
+            await _record_damage(context, lender, wanted.folder, failure.fields.get("path", "")[:255])
+        raise
+
+
+async def _record_damage(context: Context, lender: NodeRecord, folder: str, name: str) -> None:
+    """Record a damaged backup in the audit log: the nodes whose volumes are in it may be offline."""
+    damaged, view = context.services.cluster.damaged_backups, _view(name, 0, verified=False)
+    if view and (backup := (lender.node_uid, folder, view.app, view.made_ms // 1000)) not in damaged:
+        damaged.add(backup)
+        with contextlib.suppress(SwarmletError):  # the damage is the failure to report
+            await transfers.record(context, name, damage_record(*backup), lender.name)
 
 
 async def from_folder(context: Context, ref: str, request: FolderRestoreRequest) -> TransferList:

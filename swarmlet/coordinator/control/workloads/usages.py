@@ -1,4 +1,4 @@
-"""Returns the current usage of replicas, which their nodes report."""
+"""Returns the current usage of replicas, which their nodes report, and the past usage of services."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import UsageTarget
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.usage import NodeUsage, ReplicaUsage, UsageList
+from swarmlet.model.usage import NodeUsage, ReplicaUsage, UsageList, WorkloadHistoryView
 
 #: Seconds for a node to answer.
 _ANSWER_S = 10.0
@@ -27,6 +27,21 @@ async def usage(context: Context, ref: str | None = None) -> UsageList:
     """Return the current usage of the replicas of one workload, or of all."""
     rows = context.services.cluster.workloads.values() if ref is None else [lookup.workload(context, ref)]
     return await measure(context, rows)
+
+
+async def history(context: Context, ref: str, *, week: bool) -> WorkloadHistoryView:
+    """Return the usage of a service in the last hour, or in the last ``week``."""
+    services, row = context.services, lookup.workload(context, ref)
+    first_s, step_s, values = services.service_history.of(
+        services.cluster, row, context.now_ms() // 1000, week=week
+    )
+    cpu, memory = (
+        tuple(None if value is None else round(value) for value in column)
+        for column in zip(*values, strict=True)
+    )
+    return WorkloadHistoryView(
+        from_ms=first_s * 1000, step_ms=step_s * 1000, cpu_permille=cpu, memory_used=memory
+    )
 
 
 async def measure(context: Context, rows: Iterable[WorkloadRecord]) -> UsageList:

@@ -1,4 +1,4 @@
-"""The graphs of a week outlive the coordinator."""
+"""The graphs of nodes outlive the coordinator."""
 
 from __future__ import annotations
 
@@ -33,11 +33,31 @@ async def test_the_week_comes_back_after_a_restart_also_from_a_cut_file(tmp_path
             return [values.cpu_permille for values in week[-9:]]
 
         assert await run(100, 15) == [*[None] * 6, 100, 100, 100]
-        (file,) = folder.iterdir()
+        (file,) = folder.glob("*.1")
         file.write_bytes(file.read_bytes()[:-3])
         clock.now_s += 9 * 60
         assert await run(200, 10) == [None, None, 100, 100, None, None, None, 200, 200]
         assert await run(300, 0) == [None, None, 100, 100, None, None, None, 200, 200]
+
+
+async def test_the_hour_comes_back_after_a_restart_with_a_gap_for_the_outage(tmp_path) -> None:
+    async with inside(tmp_path, planning=False) as parts:
+        uid, clock, folder = await parts.join("pi"), Turned(), tmp_path / "history"
+
+        async def run(cpu: int, steps: int) -> list:
+            recording = Recording(
+                parts.cluster, lambda _: {uid: (0, Reading(cpu_permille=cpu))}, clock, folder
+            )
+            await recording.restore()
+            for _ in range(steps):
+                clock.now_s += 10
+                await recording.record()
+            return [values.cpu_permille for values in recording.history.of(uid, clock.now_s)[2]]
+
+        await run(100, 600)
+        clock.now_s += 40
+        assert await run(200, 3) == [*[100] * 353, *[None] * 4, 200, 200, 200]
+        assert len([*(folder / "hour").iterdir()]) <= 6
 
 
 def test_files_of_more_than_a_week_ago_are_deleted(tmp_path) -> None:

@@ -46,6 +46,7 @@ OPEN = {
     ("GET", "/v1/workloads/{ref}/worker"),
     ("POST", "/v1/workloads/{ref}/renew"),
     ("GET", "/v1/workloads/{ref}/usage"),
+    ("GET", "/v1/workloads/{ref}/history"),
     ("GET", "/v1/workloads/{ref}/versions"),
     ("POST", "/v1/workloads/{ref}/rollback"),
     ("GET", "/v1/workloads/{ref}/file"),
