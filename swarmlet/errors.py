@@ -789,6 +789,12 @@ class Code:
         "the proxy keeps trying",
         "fix the problem, and check again:  stratoswarm domains ls;  to see the proxy's logs:  stratoswarm logs domains",
     )
+    DASHBOARD_NOT_SERVED: Final = _entry(
+        "SWL-557", WorkError, Exit.FAILED,
+        "the dashboard is not served at {url}: {detail}",
+        "the domain stays reserved for the dashboard, and the proxy keeps trying",
+        "fix the problem, and check again:  stratoswarm domains ls;  to get a sign-in link then:  stratoswarm ui --link",
+    )
     PORT_ITSELF: Final = _entry(
         "SWL-534", LocalError, Exit.FAILED,
         "port {port} is in use by {workload} itself, which runs on this machine, so you can connect to that port directly",

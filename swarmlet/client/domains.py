@@ -1,4 +1,4 @@
-"""Starts, moves and stops the proxy that serves the domains of a cluster."""
+"""Starts, moves and stops the proxy that serves the domains of a cluster, and gives the dashboard one."""
 
 from __future__ import annotations
 
@@ -19,14 +19,17 @@ from swarmlet.model import coordinator_paths
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Proxy
+from swarmlet.model.people import DashboardRequest
 from swarmlet.model.proxy_workload import APP, IMAGE, proxy_deployment
 from swarmlet.model.requests import DeployRequest, MigrateRequest
-from swarmlet.model.views import DomainList, DomainState, NodeView
+from swarmlet.model.views import DomainList, DomainState, DomainView, NodeView
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system import portable
 
 #: Seconds in which a proxy that runs has to have its ports and its configuration.
 _START_S: Final = 30.0
+#: Seconds in which the dashboard has to get its certificate.
+_CERTIFICATE_S: Final = 120.0
 
 
 class ProxyOptions(NamedTuple):
@@ -96,6 +99,35 @@ def turn_off(api: Api) -> bool:
     if (present := api.domains.list().proxy) is not None:
         api.workloads.stop(present.workload_id)
     return present is not None
+
+
+def serve_dashboard(api: Api, name: str, reporter: Reporter) -> DomainView:
+    """Give the dashboard a domain; return that once it is served.
+
+    Raises:
+        SwarmletError: ``SWL-557``: it has the domain, and is not served there; the coordinator's refusal.
+    """
+
+    def failure(view: DomainView | None) -> SwarmletError:
+        detail = view.why if view else "an administrator has turned the domain off"
+        return error(Code.DASHBOARD_NOT_SERVED, url=view.url if view else name, detail=detail)
+
+    def is_settled(view: DomainView | None) -> bool:
+        return view is None or view.state is not DomainState.WAITING
+
+    view = api.domains.set_dashboard(DashboardRequest(domain=name)).dashboard
+    if view and not is_settled(view):
+        reporter.say(f"waiting for the proxy to serve {view.url}")
+        view = wait_until(
+            lambda: api.domains.list().dashboard,
+            is_settled,
+            timeout_s=_CERTIFICATE_S,
+            late=failure,
+            say=reporter.say,
+        )
+    if view is None or view.state is DomainState.FAILED:
+        raise failure(view)
+    return view
 
 
 def _usual_node(api: Api) -> str:

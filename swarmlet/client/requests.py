@@ -25,6 +25,7 @@ from swarmlet.model.pasted_file import PastedFile
 from swarmlet.model.people import (
     ApiPortRequest,
     CredentialRequest,
+    DashboardRequest,
     Granted,
     GrantRequest,
     LoginRequest,
@@ -105,6 +106,7 @@ __all__ = [
     "Condition",
     "ContainerOptions",
     "CredentialRequest",
+    "DashboardRequest",
     "DeployRequest",
     "Domain",
     "DownloadRequest",

@@ -176,6 +176,7 @@ node's *journal* is the file in which it stores its assigned workloads.
 | A marker for an unfinished copy of a volume in the container engine: the empty file `volumes/transfers/NAME.spare` | 1 | 0.4.0. An older agent removes the marker after a day, but keeps the copy |
 | The settings of a privileged workload (`container.host`), and the optional fields `host_path` (of a host folder) and `file_capabilities` | 1 | 0.4.0. Upgrade all coordinators first. An older agent is never given a privileged workload |
 | A Kubernetes Service that selects one pod (the optional field `replica`), and the proxy's options `behind` and `private` | 1 | 0.4.0. An older coordinator ignores them |
+| The dashboard's domain in the cluster's database | 21 | 0.4.0. Upgrade all coordinators before you set it |
 
 ## In a container
 

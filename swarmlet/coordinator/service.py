@@ -35,6 +35,7 @@ from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
 from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.nodes.lost_volumes import LostVolumes
 from swarmlet.coordinator.nodes.singleton_hold import release_singletons
+from swarmlet.coordinator.service_relay import ServiceRelay
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import RenewIntermediate
@@ -74,6 +75,19 @@ async def _copy_offsite(services: Services) -> None:
     from swarmlet.coordinator.control.offsite import loop  # noqa: PLC0415 - see above
 
     await loop.run(services)
+
+
+async def _serve_dashboard(relay: ServiceRelay, services: Services) -> None:
+    """Serve the dashboard at its domain until cancelled; the code is imported once it has one."""
+    await services.until(lambda: bool(services.cluster.dashboard))
+    from swarmlet.coordinator.api.dashboard_domain import DashboardServer  # noqa: PLC0415 - see above
+
+    async with DashboardServer(services).serving() as take:
+        relay.on_dashboard = take
+        try:
+            await services.stopping.wait()
+        finally:
+            relay.on_dashboard = None
 
 
 class Ending(enum.Enum):
@@ -123,6 +137,7 @@ class Coordinator:
             Part(operate=lambda _: wiring.node_updates.run(), notes=wiring.node_updates.notes),
             Part(operate=leased.run),
             Part(operate=proxy_start.run),
+            Part(operate=partial(_serve_dashboard, wiring.relay)),
             Part(operate=problems.run),
             Part(operate=pending_objects.run),
             Part(notes=wiring.publishing.notes),
@@ -361,7 +376,7 @@ class Coordinator:
         notes = [] if (clock := wiring.clock.note) is None else [Note("clock", machine + clock)]
         notes += () if wiring.is_trial else (*wiring.listening.notes(), *self._api_notes)
         notes += (note for part in self._parts for note in part.notes())
-        if wiring.members.network.state.directory.proxies:
+        if wiring.members.network.state.directory.proxies or wiring.cluster.dashboard:
             notes += domains_of(self._services()).warnings()
         if wiring.store.short_of_room:
             summary = f"the disk that holds {wiring.config.directory} is full"

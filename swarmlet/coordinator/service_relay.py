@@ -1,15 +1,21 @@
-"""Connects a workload on one node with a replica on another, after checking that it may reach that one."""
+"""Connects a workload on one node with a replica on another, after checking that it may reach that one.
+
+The proxy of domains reaches the dashboard in the same way.
+"""
 
 from __future__ import annotations
 
 import logging
+import socket
+from collections.abc import Awaitable, Callable
 
 from swarmlet.coordinator.nodes.connections import Peer
 from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.port_connections import Backend
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.link.network_messages import ConnectRefused, ConnectWant
+from swarmlet.coordinator.state.domains import DASHBOARD
+from swarmlet.link.network_messages import PROXY_APP, ConnectRefused, ConnectWant
 from swarmlet.link.published_sockets import LimitWarnings
 from swarmlet.link.stream_targets import CallerTarget, PortTarget
 
@@ -24,11 +30,15 @@ class ServiceRelay:
         self._tables = tables
         self._ports = ports
         self._warnings = LimitWarnings(logger)
+        #: Takes a connection from the proxy to the dashboard, once the dashboard is served.
+        self.on_dashboard: Callable[[socket.socket], Awaitable[None]] | None = None
 
     async def connect(self, peer: Peer, want: ConnectWant) -> None:
         """Begin to carry a connection, or refuse it."""
         state, record = self._tables.state, self._cluster.assignments.get(want.assignment_id)
-        if record is None or want.port not in (state.ports_of(record, unready=True) or ()):
+        if (want.app, want.assignment_id) == (PROXY_APP, DASHBOARD):
+            self._ports.spawn(self._to_dashboard(peer, want.ticket))
+        elif record is None or want.port not in (state.ports_of(record, unready=True) or ()):
             peer.send(ConnectRefused(want.ticket))
         elif not state.may_connect(peer.node_uid, want.app, record):
             text, node = (
@@ -44,6 +54,23 @@ class ServiceRelay:
             self._ports.spawn(
                 self._carry(peer, want.ticket, self._cluster.called(record.workload_id), replica)
             )
+
+    async def _to_dashboard(self, peer: Peer, ticket: int) -> None:
+        connections, acceptor, service = self._ports.connections, self._ports.acceptor, "the dashboard"
+        if self.on_dashboard is None or not self._tables.state.serves_dashboard(peer.node_uid):
+            peer.send(ConnectRefused(ticket))
+        elif connections.has_room(peer.node_uid, service) and acceptor.shares.has_room(
+            service, acceptor.limit
+        ):
+            acceptor.shares.add(service)
+            try:
+                await connections.receive(
+                    service, Backend(peer.node_uid, CallerTarget(ticket)), self.on_dashboard
+                )
+            finally:
+                acceptor.shares.remove(service)
+        else:
+            peer.send(ConnectRefused(ticket, is_full=True))
 
     async def _carry(self, peer: Peer, ticket: int, service: str, replica: Backend) -> None:
         connections, acceptor = self._ports.connections, self._ports.acceptor

@@ -194,8 +194,9 @@ class Wiring:
             cluster, carried, config.options.bind, tasks, LocalAgent(config.directory)
         )
         self.publishing.proxies = lambda: self.members.network.state.directory.proxies
+        self.relay = ServiceRelay(cluster, self.members.network, self.publishing)
         handlers = {
-            ConnectWant: ServiceRelay(cluster, self.members.network, self.publishing).connect,
+            ConnectWant: self.relay.connect,
             **self.members.handlers,
             **hub.handlers,
             **self.pairing.handlers,

@@ -142,6 +142,12 @@ class ApiPortRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     address: Annotated[str, Meta(max_length=64, extra={"flag": "ADDRESS"})] = "0.0.0.0"  # noqa: S104
 
 
+class DashboardRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """``POST /v1/cluster/dashboard``: serve the dashboard at a domain, or with an empty one at none."""
+
+    domain: Annotated[str, Meta(max_length=254, extra={"flag": "--domain"})]
+
+
 # ---- views
 
 
@@ -166,6 +172,10 @@ class CredentialView(View, frozen=True, kw_only=True):
     #: authority.
     endpoints: tuple[str, ...] = ()
     pin: bytes = b""
+    #: Of a new one: the domain of the dashboard unless it fails, and whether its certificate comes from the
+    #: proxy's own authority.
+    dashboard: str = ""
+    dashboard_is_private: bool = False
 
 
 class UserView(View, frozen=True, kw_only=True):

@@ -32,6 +32,7 @@ class ClusterRecord(msgspec.Struct, frozen=True, gc=False):
     token_keys: dict[str, bytes]  # kid (hex) to Ed25519 public key
     created_ms: int
     pairing: bool = False  # devices without a token may ask to be approved
+    dashboard: str = ""  # the domain at which the proxy serves the dashboard
 
 
 class TokenRecord(msgspec.Struct, frozen=True, gc=False):

@@ -38,6 +38,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     ``nodes`` and ``workloads`` count by state. With ``pairing``, devices without a token may ask to join.
     ``downloads`` are the processors for which a new device gets its agent from the coordinator.
     ``local_nodes`` are the names of the nodes on the coordinator's machine, such as that of ``up``.
+    ``dashboard`` is the domain that an administrator gave the dashboard.
     """
 
     cluster_id: str
@@ -61,6 +62,7 @@ class ClusterView(View, frozen=True, kw_only=True):
     api: tuple[str, ...] = ()
     local_nodes: tuple[str, ...] = ()
     stats: dict[str, int] = msgspec.field(default_factory=dict)
+    dashboard: str = ""
 
 
 # ---- tokens
@@ -388,10 +390,11 @@ class ProxyView(msgspec.Struct, frozen=True, gc=False):
 
 
 class DomainList(View, frozen=True, kw_only=True):
-    """All domains by name, and their proxy if it is on."""
+    """All domains by name, and their proxy if it is on. The domain of the ``dashboard`` is not an item."""
 
     proxy: ProxyView | None
     items: tuple[DomainView, ...]
+    dashboard: DomainView | None = None
 
 
 class NetworkView(msgspec.Struct, frozen=True, gc=False):

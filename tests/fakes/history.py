@@ -423,6 +423,7 @@ _MAKERS = (
         notices=(c.Notice(f"s{rng.randrange(3)}", "pi is down", at_ms, {"s": ("pi", "nodes-down")}),),
     ),
     lambda rng, number, at_ms: c.SetApiPort(at_ms=at_ms, actor="uid:0", address="0.0.0.0:7947"),
+    lambda rng, number, at_ms: c.SetDashboardDomain(at_ms=at_ms, actor="uid:0", name=f"d{number}.lan"),
     lambda rng, number, at_ms: cw.KeepPastedFile(
         at_ms=at_ms, actor="uid:0", name=f"/n{rng.randrange(3)}", value=b"sealed"
     ),

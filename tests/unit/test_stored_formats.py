@@ -251,6 +251,10 @@ def test_a_database_of_format_20_has_the_cause_and_the_exits_of_a_replica(tmp_pa
     assert replica.exits.is_loop(replica.exits.at_ms)
 
 
+def test_a_database_of_format_21_has_the_domain_of_the_dashboard(tmp_path: Path) -> None:
+    assert restored("store-21", tmp_path).cluster.dashboard == "dash.lan"
+
+
 def test_a_coordinator_knows_its_last_address_after_a_restart(tmp_path: Path) -> None:
     (tmp_path / "address.json").write_bytes((RELEASED / "address-1.json").read_bytes())
     for endpoints in (["127.0.0.1:7946"], ["198.51.100.1:7946", "192.0.2.9:7946"]):

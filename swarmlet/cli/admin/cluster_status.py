@@ -29,12 +29,14 @@ def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         "workloads": ", ".join(f"{count} {state}" for state, count in sorted(cluster.workloads.items()))
         or "none",
     }
+    at_dashboard = "in the dashboard, and " if cluster.dashboard else ""
     facts = [
         ("cluster", f"{cluster.name} ({cluster.cluster_id})"),
         ("key", cluster.fingerprint),
         ("reached at", ", ".join(cluster.endpoints)),
         ("listens on", ", ".join(cluster.listeners)),
-        ("people", ", ".join(cluster.api) or "only on the coordinator's machine"),
+        ("people", ", ".join(cluster.api) or f"only {at_dashboard}on the coordinator's machine"),
+        ("dashboard", cluster.dashboard and f"https://{cluster.dashboard}"),
         *counts.items(),
         ("pairing", "on: devices without a token can request to join" if cluster.pairing else "off"),
         ("since", instant(cluster.started_ms)),

@@ -86,18 +86,20 @@ def add_root(parser: Parser) -> None:
 def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List the domains, each with its certificate and with what keeps it from being served."""
     listed, now_ms = api.domains.list(), SystemClock().wall_ms()
+    domains = [*filter(None, [listed.dashboard]), *listed.items]
 
     def row(domain: DomainView, *, wide: bool) -> list[str]:
         left_ms = (domain.expires_ms or 0) - now_ms
         certificate = f"{domain.issuer}, {age(left_ms)} left" if left_ms > 0 else "-"
         networks = [", ".join(domain.networks) or "-"] * wide
-        return [domain.url, few(domain.workloads, 3), domain.state, certificate, *networks, domain.why or "-"]
+        served = "(dashboard)" if domain is listed.dashboard else few(domain.workloads, 3)
+        return [domain.url, served, domain.state, certificate, *networks, domain.why or "-"]
 
     def table(wide: bool) -> tuple[list[str], list[list[str]]]:
         headers = ["ADDRESS", "WORKLOAD", "STATE", "CERTIFICATE", *["REQUESTS COME FROM"] * wide, "WHY"]
-        return headers, [row(domain, wide=wide) for domain in listed.items]
+        return headers, [row(domain, wide=wide) for domain in domains]
 
-    render.emit(listed, args.output, table=table, names=lambda: [domain.url for domain in listed.items])
+    render.emit(listed, args.output, table=table, names=lambda: [domain.url for domain in domains])
     if args.output in {"table", "wide"}:
         _tell(listed, render)
     return Exit.DONE
@@ -123,6 +125,8 @@ def off(_args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         if turn_off(api)
         else "domains are off"
     )
+    if name := api.cluster.get().dashboard:
+        render.warn(f"the dashboard is not served at https://{name} until you turn domains on again")
     return Exit.DONE
 
 

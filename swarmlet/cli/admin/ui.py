@@ -1,6 +1,7 @@
 """``stratoswarm ui``: the dashboard in a browser, through the credentials of whoever runs the command.
 
-With ``--link``, the address of the page that the coordinator serves, for a phone or a screen.
+With ``--link``, the address of the page that the coordinator serves, for a phone or a screen. With
+``--domain``, the cluster's proxy serves that page at a domain.
 """
 
 from __future__ import annotations
@@ -31,8 +32,9 @@ from swarmlet.client.api import Api
 from swarmlet.client.streams.forwarding import forward_all
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error, invalid_request, usage_error
-from swarmlet.model.people import PrincipalKind
+from swarmlet.model.people import DashboardRequest, PrincipalKind
 from swarmlet.model.requests import MintRequest
+from swarmlet.model.views import DomainState
 from swarmlet.system import portable
 from swarmlet.system.port_holders import holder_of
 from swarmlet.tokens.durations import length_of_time
@@ -56,6 +58,12 @@ def add_ui(parser: Parser) -> None:
         " dashboard",
     )
     parser.add_argument(
+        "--domain",
+        metavar="NAME",
+        help="serve the dashboard at https://NAME from now on, and print a sign-in link as --link does"
+        " (or off)",
+    )
+    parser.add_argument(
         "--role",
         choices=ROLES[1:],
         help="with --link: the role of the browser that signs in (default: viewer)",
@@ -71,6 +79,8 @@ def add_ui(parser: Parser) -> None:
 
 def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Serve the dashboard until interrupted, or print the address of the coordinator's."""
+    if args.domain is not None:
+        return domain(args, api, render)
     if args.link:
         return link(args, api, render)
     for option in ("role", "name", "expires"):
@@ -141,15 +151,61 @@ async def _serve(listener: socket.socket, api: Api, render: Renderer, *, is_open
 LIFE: Final = "90d"
 
 
+def domain(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Give the dashboard a domain and print a sign-in link, or take the domain away."""
+    from swarmlet.client.domains import serve_dashboard  # noqa: PLC0415 - only for this option
+
+    is_off = args.domain.lower() == "off"
+    if not args.domain:
+        raise usage_error("--domain needs a name, or off", "stratoswarm ui --domain dashboard.example.com")
+    for option in ("port", *(("link", "role", "name", "expires") if is_off else ())):
+        if getattr(args, option):
+            raise usage_error(
+                f"--{option} cannot be combined with --domain {args.domain}", f"remove --{option}"
+            )
+    length_of_time(args.expires or LIFE)  # an invalid one is refused before anything changes
+    before = api.cluster.get().dashboard
+    if is_off:
+        if before:
+            api.domains.set_dashboard(DashboardRequest(domain=""))
+            _warn_of_tokens(before, render)
+        render.out("the dashboard has no domain")
+        return Exit.DONE
+    try:
+        served = serve_dashboard(api, args.domain, render)
+    finally:
+        if before and before != api.cluster.get().dashboard:
+            _warn_of_tokens(before, render)
+    render.say(f"the dashboard is served at {served.url}")
+    link(args, api, render)
+    if not (args.role or args.name):
+        render.say("to sign in as an administrator: stratoswarm ui --link --role admin")
+    return Exit.DONE
+
+
+def _warn_of_tokens(name: str, render: Renderer) -> None:
+    render.warn(
+        f"browsers that signed in at {name} keep their tokens, and an app that gets this domain could read"
+        " them; to revoke them, run  stratoswarm users  and  stratoswarm users rm NAME"
+    )
+
+
 def link(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print an address that works once, also as a QR code. The browser exchanges its code for a token."""
     lasts_s = length_of_time(args.expires or LIFE)
-    if not api.cluster.get().api:
+    cluster = api.cluster.get()
+    named = api.domains.list().dashboard if cluster.dashboard else None
+    if named and named.state is DomainState.FAILED:
+        if not cluster.api:
+            raise error(Code.DASHBOARD_NOT_SERVED, url=named.url, detail=named.why)
+        render.warn(f"this link uses the API port, because {named.url} is not served: {named.why}")
+    if not (cluster.api or cluster.dashboard):
         raise error(Code.API_OFF)
     role = args.role if args.name else args.role or "viewer"
     user = known_or_new(api, PrincipalKind.ROBOT, args.name or f"screen-{role}", role)
     invitation, code = new_invitation(api, user.name, lasts_s)
-    address = f"https://{invitation.endpoints[0]}/#i={base64.urlsafe_b64encode(code).decode().rstrip('=')}"
+    host = invitation.dashboard or invitation.endpoints[0]
+    address = f"https://{host}/#i={base64.urlsafe_b64encode(code).decode().rstrip('=')}"
     render.say(
         "open this link on the other device within an hour; it works once, and signs that browser in as "
         f"{user.name} ({user.role.value}):"
@@ -157,7 +213,12 @@ def link(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(address)
     if not args.quiet:
         render.draw(drawing(address))
-    if invitation.pin:
+    if invitation.dashboard_is_private:
+        render.say(
+            "the browser will warn about the certificate unless it trusts the proxy's own certificate"
+            " authority, which  stratoswarm domains root  prints"
+        )
+    elif invitation.pin and not invitation.dashboard:
         render.say(
             "the browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed"
         )

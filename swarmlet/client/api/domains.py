@@ -1,9 +1,14 @@
-"""The route of domains."""
+"""The routes of domains."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from swarmlet.client.transport import Routes
 from swarmlet.model.views import DomainList
+
+if TYPE_CHECKING:
+    from swarmlet.model.people import DashboardRequest
 
 
 class DomainsRoutes(Routes):
@@ -12,3 +17,7 @@ class DomainsRoutes(Routes):
     def list(self) -> DomainList:
         """Return the domains, and their proxy."""
         return self._transport.get(DomainList, "/v1/domains")
+
+    def set_dashboard(self, request: DashboardRequest) -> DomainList:
+        """Give the dashboard a domain, or take it away."""
+        return self._transport.change(DomainList, "POST", "/v1/cluster/dashboard", request)

@@ -97,15 +97,7 @@ class HttpsServer:
     @contextlib.asynccontextmanager
     async def answering(self, app: web.Application) -> AsyncIterator[None]:
         """Serve connections that open during an ``async with`` block; earlier ones keep their application."""
-        runner = web.AppRunner(
-            app,
-            access_log=None,
-            logger=_dropped,
-            shutdown_timeout=SHUTDOWN_S,
-            handler_cancellation=True,
-            auto_decompress=False,
-        )
-        await runner.setup()
+        runner = await runner_for_strangers(app)
         previous, self._runner = self._runner, runner
         try:
             yield
@@ -176,6 +168,20 @@ class HttpsServer:
             await _join(tunnel, remote, local)
         finally:
             local.writer.close()
+
+
+async def runner_for_strangers(app: web.Application) -> web.AppRunner:
+    """Return the runner of an application that anybody can send requests to; the caller cleans it up."""
+    runner = web.AppRunner(
+        app,
+        access_log=None,
+        logger=_dropped,
+        shutdown_timeout=SHUTDOWN_S,
+        handler_cancellation=True,
+        auto_decompress=False,
+    )
+    await runner.setup()
+    return runner
 
 
 async def listen(listener: socket.socket, take: Taker) -> contextlib.ExitStack:
@@ -259,14 +265,19 @@ async def served_outside(
     if outside.group is not None:
         outside.group.add(app)
         app.on_response_prepare.append(partial(_add_addresses, outside.group))
-    add_files(app)
-    app.router.add_post("/session", partial(_start_session, gate))
-    app.on_response_prepare.append(_add_headers)
+    add_dashboard(app, gate)
     async with outside.answering(app):
         try:
             yield
         finally:
             services.stopping.set()
+
+
+def add_dashboard(app: web.Application, gate: Authenticator) -> None:
+    """Let an application serve the dashboard to browsers."""
+    add_files(app)
+    app.router.add_post("/session", partial(_start_session, gate))
+    app.on_response_prepare.append(_add_headers)
 
 
 async def _start_session(gate: Authenticator, request: web.Request) -> web.Response:

@@ -25,8 +25,7 @@ from swarmlet.coordinator.sealing.authority_format import SealError
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
-from swarmlet.coordinator.store.commands import AnyCommand, FoundApiAuthority, LabelNode
-from swarmlet.coordinator.store.results import Result
+from swarmlet.coordinator.store.commands import FoundApiAuthority
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
@@ -84,13 +83,7 @@ class ApiPort:
         self._gate = Authenticator(services.cluster.people, services.clock, Proxies())
         self._serving, self._listening = contextlib.AsyncExitStack(), contextlib.ExitStack()
         self._lock = asyncio.Lock()
-        services.on_changed(self._changed)
-
-    def _changed(self, command: AnyCommand, result: Result) -> None:
-        if result.people:
-            self._gate.changed()
-        if isinstance(command, LabelNode) and result.nodes:
-            self._gate.relabeled(command.labels)
+        services.on_changed(self._gate.follow)
 
     def _reach(self) -> Reach | None:
         is_open = self._options is not None and self._options is not LOCAL

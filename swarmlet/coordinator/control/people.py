@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.roles import access_of
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.store.commands import (
     AddCredential,
     AddPrincipal,
@@ -30,6 +31,7 @@ from swarmlet.model.people import (
     UserRequest,
     UserView,
 )
+from swarmlet.model.views import DomainState
 from swarmlet.tokens.access import digest_of, id_of
 
 
@@ -105,9 +107,9 @@ async def remove(context: Context, name: str) -> UserList:
 async def add_credential(context: Context, name: str, request: CredentialRequest) -> CredentialView:
     """Add a token, or an invitation to get one."""
     name, now_ms = _named(context, name).name, context.now_ms()
-    reach = context.services.reach()
+    reach, (dashboard, is_private) = context.services.reach(), _dashboard(context)
     invites = request.proof is Proof.INVITATION
-    if invites and reach is None:
+    if invites and reach is None and not dashboard:
         raise error(Code.API_OFF)
     record = CredentialRecord(
         id_of(request.digest),
@@ -132,10 +134,18 @@ async def add_credential(context: Context, name: str, request: CredentialRequest
             lasts_s=record.lasts_s,
         )
     )
-    view = _credential(record, now_ms)
+    view = replace(_credential(record, now_ms), dashboard=dashboard, dashboard_is_private=is_private)
     if reach is None:
         return view
     return replace(view, endpoints=reach.endpoints, pin=reach.pin)
+
+
+def _dashboard(context: Context) -> tuple[str, bool]:
+    """Return the domain for sign-in links unless it fails, and whether it is a private one."""
+    domains = domains_of(context.services) if context.services.cluster.dashboard else None
+    if domains is None or (view := domains.dashboard()) is None or view.state is DomainState.FAILED:
+        return "", False
+    return view.name, domains.is_private(view.name)
 
 
 async def revoke(context: Context, credential_id: str) -> UserList:

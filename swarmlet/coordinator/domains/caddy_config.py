@@ -6,11 +6,11 @@ It names sockets of the node, never a replica, so updates and moves change nothi
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from swarmlet.coordinator.domains.certificates import KeyPair
-from swarmlet.coordinator.state.domains import Site, owner_of, place_of
+from swarmlet.coordinator.state.domains import DASHBOARD, Site, owner_of, place_of
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
 from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream
 from swarmlet.model.proxy_workload import ADMIN_SOCKET, proxy_socket
@@ -24,22 +24,34 @@ _REPEATABLE: Final = {"method": ["GET", "HEAD"]}
 _VISITOR: Final = "{http.vars.client_ip}"
 
 
-def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyPair]) -> Json:
-    """Return the configuration; ``brought`` has the usable certificates from secrets, by their domains."""
+def caddy_config(
+    proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyPair], dashboard: str = ""
+) -> Json:
+    """Return the configuration; ``brought`` has the usable certificates from secrets, by their domains.
+
+    The domain of the ``dashboard`` comes before all sites, and plain HTTP only redirects there.
+    """
     ordered = sorted(sites, key=_precedence)
     with_secret = {site.domain.name for site in sites if site.domain.certificate}
-    issued = sorted({site.domain.name for site in sites} - with_secret)
+    issued = sorted({dashboard, *(site.domain.name for site in sites)} - {"", *with_secret})
     named = [site for site in ordered if not site.domain.name.startswith("*")]
     wildcards, closing = ordered[len(named) :], _closing_routes(ordered)
 
-    def routes(of_site: Callable[[Proxy, Site], Json]) -> list[Json]:
+    def routes(of_site: Callable[[Proxy, Site], Json], of_dashboard: Iterable[Json]) -> list[Json]:
+        own = {
+            "match": [{"host": [dashboard]}],
+            "handle": [{"handler": "subroute", "routes": [*of_dashboard]}],
+        }
         return [
+            *([own] if dashboard else []),
             *(of_site(proxy, one) for one in named),
             *closing,
             *(of_site(proxy, one) for one in wildcards),
         ]
 
-    secure = _server(proxy, HTTPS_PORT, routes(_route), ["h1", "h2"])
+    secure = _server(
+        proxy, HTTPS_PORT, routes(_route, _forwarding(proxy, DASHBOARD, Upstream.HTTP)), ["h1", "h2"]
+    )
     secure["listener_wrappers"].append({"wrapper": "tls"})
     return {
         "admin": {"listen": ADMIN_SOCKET},
@@ -47,7 +59,7 @@ def caddy_config(proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyP
             "http": {
                 "grace_period": "5s",
                 "servers": {
-                    "http": _server(proxy, HTTP_PORT, routes(_plain_route), ["h1"]),
+                    "http": _server(proxy, HTTP_PORT, routes(_plain_route, [_redirect()]), ["h1"]),
                     "https": secure | {"tls_connection_policies": [{}]},
                 },
             },
@@ -125,12 +137,15 @@ def _plain_route(proxy: Proxy, site: Site) -> Json:
     """Return the route for plain HTTP: a public name redirects, unless a proxy in front has ended TLS."""
     if proxy.is_private(site.domain.name):
         return _route(proxy, site)
-    headers = {"Location": ["https://{http.request.host}{http.request.uri}"]}
-    redirect = {"handle": [{"handler": "static_response", "status_code": "308", "headers": headers}]}
     if not proxy.behind:
-        return {"match": [_matcher(site)], **redirect}
+        return {"match": [_matcher(site)], **_redirect()}
     was_secure = {"remote_ip": {"ranges": [*proxy.behind]}, "header": {"X-Forwarded-Proto": ["https"]}}
-    return _route(proxy, site, {"match": [{"not": [was_secure]}], **redirect})
+    return _route(proxy, site, {"match": [{"not": [was_secure]}], **_redirect()})
+
+
+def _redirect() -> Json:
+    headers = {"Location": ["https://{http.request.host}{http.request.uri}"]}
+    return {"handle": [{"handler": "static_response", "status_code": "308", "headers": headers}]}
 
 
 def _route(proxy: Proxy, site: Site, *first: Json) -> Json:
@@ -145,14 +160,17 @@ def _steps(proxy: Proxy, site: Site) -> Iterator[Json]:
     if site.is_closed:
         yield {"handle": [_answer("503", "the app at this address is not running")]}
         return
-    is_multiplexed = site.domain.upstream is Upstream.H2C  # which announces the end of a connection
+    yield from _forwarding(proxy, site.target.service, site.domain.upstream)
+
+
+def _forwarding(proxy: Proxy, service: str, upstream: Upstream) -> Iterator[Json]:
+    is_multiplexed = upstream is Upstream.H2C  # which announces the end of a connection
     if not is_multiplexed:
-        yield {"match": [_REPEATABLE], "handle": [_forward(proxy, site, keeps_connections=True)]}
-    yield {"handle": [_forward(proxy, site, keeps_connections=is_multiplexed)]}
+        yield {"match": [_REPEATABLE], "handle": [_forward(proxy, service, upstream, keeps_connections=True)]}
+    yield {"handle": [_forward(proxy, service, upstream, keeps_connections=is_multiplexed)]}
 
 
-def _forward(proxy: Proxy, site: Site, *, keeps_connections: bool) -> Json:
-    upstream = site.domain.upstream
+def _forward(proxy: Proxy, service: str, upstream: Upstream, *, keeps_connections: bool) -> Json:
     transport: Json = {
         "protocol": "http",
         "versions": ["h2c", "2"] if upstream is Upstream.H2C else ["1.1"],
@@ -165,7 +183,7 @@ def _forward(proxy: Proxy, site: Site, *, keeps_connections: bool) -> Json:
         known |= {"X-Forwarded-For": [_VISITOR], "X-Forwarded-Host": ["{http.request.hostport}"]}
     return {
         "handler": "reverse_proxy",
-        "upstreams": [{"dial": f"unix/{PROXY_FOLDER}/services/{site.target.service}.sock"}],
+        "upstreams": [{"dial": f"unix/{PROXY_FOLDER}/services/{service}.sock"}],
         "transport": transport,
         "headers": {"request": {"set": known, "delete": ["Forwarded"]}},
         "load_balancing": {

@@ -41,8 +41,10 @@ class _LogLine(msgspec.Struct):
     error: str = ""
 
 
-def key_pair(name: str, pem: bytes) -> KeyPair:
+def key_pair(name: str, pem: bytes, dashboard: str = "") -> KeyPair:
     """Return the certificates and the key for a domain; Caddy would refuse all domains for one bad pair.
+
+    A certificate must not name the domain of the ``dashboard``, because Caddy could show it there.
 
     Raises:
         ValueError: They are of no use, with the reason.
@@ -69,6 +71,8 @@ def key_pair(name: str, pem: bytes) -> KeyPair:
         )
     if names.isdisjoint({name, f"*.{name.partition('.')[2]}"}):
         raise ValueError(f"has a certificate for {printable(', '.join(sorted(names)), 80) or 'no name'}")
+    if dashboard and dashboard in names:
+        raise ValueError(f"has a certificate that includes {dashboard}, the domain of the dashboard")
     plain = key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     return KeyPair(b"".join(one.public_bytes(_PEM) for one in chain).decode(), plain.decode())
 
@@ -102,6 +106,8 @@ def failures_in(lines: Iterable[bytes]) -> dict[str, str]:
         try:
             line = msgspec.json.decode(text, type=_LogLine)
         except msgspec.DecodeError:
+            continue
+        if "context canceled" in line.error:  # a new configuration ends an order, and begins another one
             continue
         if line.identifier and line.msg == "could not get certificate from issuer":
             failures[line.identifier] = printable(_NOISE.sub("", line.error), _MOST_TEXT)

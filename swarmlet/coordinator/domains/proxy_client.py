@@ -27,6 +27,8 @@ _ANSWER_S: Final = 30.0
 #: The most bytes of an answer that are read, and the lines of output.
 _MOST_BYTES: Final = 64 * 1024
 _LINES: Final = 1000
+#: A PROXY header. Without the address of a visitor, Caddy does not pass on that a request came by HTTPS.
+_LOCAL_VISITOR: Final = b"PROXY TCP4 127.0.0.1 127.0.0.1 443 443\r\n"
 
 
 class ProxyClient:
@@ -38,37 +40,29 @@ class ProxyClient:
 
     async def ask(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
         """Return the status and the body with which the admin socket answers."""
-        http, status, answer = h11.Connection(h11.CLIENT), 0, b""
         headers = [
             ("Host", "127.0.0.1"),
             ("Content-Type", "application/json"),
             ("Content-Length", str(len(body))),
         ]
         async with self._connection(ADMIN_PORT) as (reader, writer):
-            for part in (
-                h11.Request(method=method, target=path, headers=headers),
-                h11.Data(body),
-                h11.EndOfMessage(),
-            ):
-                writer.write(http.send(part) or b"")
-            while len(answer) < _MOST_BYTES and not isinstance(event := http.next_event(), h11.EndOfMessage):
-                if event is h11.NEED_DATA:
-                    http.receive_data(await reader.read(_MOST_BYTES))
-                elif isinstance(event, h11.Response):
-                    status = event.status_code
-                elif isinstance(event, h11.Data):
-                    answer += event.data
-                else:
-                    raise ConnectionResetError
-        return status, answer
+            return await _exchange(
+                reader, writer, h11.Request(method=method, target=path, headers=headers), body
+            )
+
+    async def status(self, name: str) -> int:
+        """Return the status with which the first page of a domain answers by HTTPS."""
+        async with self._connection(HTTPS_PORT) as (reader, writer):
+            writer.write(_LOCAL_VISITOR)
+            await writer.start_tls(_unchecked(), server_hostname=name)
+            request = h11.Request(method="HEAD", target="/", headers=[("Host", name)])
+            return (await _exchange(reader, writer, request, b""))[0]
 
     async def certificate(self, name: str) -> bytes:
         """Return the certificate that visitors of a domain get, as DER; nothing if it has none."""
-        unchecked = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
         async with self._connection(HTTPS_PORT) as (_, writer):
             try:
-                await writer.start_tls(unchecked, server_hostname=name.replace("*", "any"))
+                await writer.start_tls(_unchecked(), server_hostname=name.replace("*", "any"))
             except ssl.SSLError:
                 return b""
             return bytes(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
@@ -99,3 +93,28 @@ class ProxyClient:
                 carrying.cancel()
                 await asyncio.gather(carrying, return_exceptions=True)
                 there.close()
+
+
+def _unchecked() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
+
+
+async def _exchange(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: h11.Request, body: bytes
+) -> tuple[int, bytes]:
+    """Send one request; return the status and the body of its answer."""
+    http, status, answer = h11.Connection(h11.CLIENT), 0, b""
+    for part in (request, h11.Data(body), h11.EndOfMessage()):
+        writer.write(http.send(part) or b"")
+    while len(answer) < _MOST_BYTES and not isinstance(event := http.next_event(), h11.EndOfMessage):
+        if event is h11.NEED_DATA:
+            http.receive_data(await reader.read(_MOST_BYTES))
+        elif isinstance(event, h11.Response):
+            status = event.status_code
+        elif isinstance(event, h11.Data):
+            answer += event.data
+        else:
+            raise ConnectionResetError
+    return status, answer

@@ -7,6 +7,7 @@ import contextlib
 import logging
 import socket
 from collections.abc import Iterable, Mapping, Sequence
+from http import HTTPStatus
 from typing import Final
 
 import msgspec
@@ -91,7 +92,7 @@ class ProxyLoop:
             [row.spec.proxy for row in directory.proxies],
             [(site.domain, site.is_closed) for site in directory.sites],
         )
-        return run, proxies, domains, self._stored_changes
+        return run, proxies, domains, self._services.cluster.dashboard, self._stored_changes
 
     async def _round(self, inputs: object) -> bool:
         """Configure the proxy and look at its certificates; return whether nothing is missing."""
@@ -99,7 +100,7 @@ class ProxyLoop:
         directory = services.network.directory
         if (replica := proxy_replica(services.cluster, directory.proxies)) is None:
             self._loaded, status.trouble, status.root, status.loaded = None, "", "", frozenset()
-            status.claimed = ()
+            status.claimed, status.dashboard, status.dashboard_status = (), "", 0
             if not directory.proxies:
                 status.certificates = {}
             return True
@@ -109,7 +110,8 @@ class ProxyLoop:
                 self._loaded = None  # a load that fails may have taken effect, and leaves its trouble
                 if await self._load(client, proxy, directory.sites, replica.assignment_id):
                     self._loaded = inputs
-            return await self._look(client, proxy) and inputs == self._loaded
+            is_fresh = await self._look(client, proxy)
+            return await self._visit_dashboard(client) and is_fresh and inputs == self._loaded
         except FAILURES as failure:
             why = (
                 failure.fields.get("detail", failure.what) if isinstance(failure, SwarmletError) else failure
@@ -121,6 +123,7 @@ class ProxyLoop:
 
     async def _load(self, client: ProxyClient, proxy: Proxy, sites: Sequence[Site], run: str) -> bool:
         status, domains = self._status, with_certificates(site.domain for site in sites)
+        dashboard = self._services.cluster.dashboard
         brought, faults = dict[str, KeyPair](), dict[str, str]()
         for name, domain in domains.items():
             try:
@@ -129,7 +132,7 @@ class ProxyLoop:
                 faults[name] = str(fault)
         claims = await ingress_paths(self._services)
         routed, status.claimed = with_closed(sites, claims), tuple(domain for _, domain in claims)
-        while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought)):
+        while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought, dashboard)):
             pair, why = refused_pair(refusal, brought)
             if pair is None:
                 status.trouble = f"Caddy rejected its configuration: {why}"
@@ -139,7 +142,10 @@ class ProxyLoop:
                 faults[name] = f"contains a certificate that Caddy rejected: {why}"
         status.trouble, status.loaded = "", frozenset(site.domain for site in sites)
         status.unusable = {name: f"the secret {domains[name].certificate} {faults[name]}" for name in faults}
-        kept = {domain.name for domain in status.loaded} - faults.keys()
+        if dashboard != status.dashboard:
+            status.certificates.pop(dashboard, None)  # that of an app which had the name
+            status.dashboard, status.dashboard_status = dashboard, 0
+        kept = status.names - faults.keys()
         status.certificates = {name: one for name, one in status.certificates.items() if name in kept}
         if (shown := (run, proxy, brought)) != self._shown:
             self._shown, self._whole_s = shown, 0.0
@@ -151,12 +157,12 @@ class ProxyLoop:
         for name in filter(None, (domain.certificate, domain.key)):
             if (record := await services.store.read(queries.secret, name)) is not None:
                 pem += services.keys.unseal(record.value, "secret", name) + b"\n"
-        return await asyncio.to_thread(key_pair, domain.name, pem)
+        return await asyncio.to_thread(key_pair, domain.name, pem, services.cluster.dashboard)
 
     async def _look(self, client: ProxyClient, proxy: Proxy) -> bool:
         """Note the certificate of each domain, and why one lacks it; return whether all are fresh."""
         status, now_ms = self._status, self._services.clock.wall_ms()
-        names = {domain.name for domain in status.loaded} - status.unusable.keys()
+        names = status.names - status.unusable.keys()
 
         def lacking() -> list[str]:
             known = status.certificates
@@ -177,6 +183,14 @@ class ProxyLoop:
             public = [name for name in missing if not (proxy.is_private(name) or name.startswith("*"))]
             status.addresses = await _addresses(public)
         return not missing
+
+    async def _visit_dashboard(self, client: ProxyClient) -> bool:
+        """Ask for the dashboard as a visitor does, once it has a certificate; return false if that fails."""
+        status = self._status
+        if status.dashboard not in status.certificates:
+            return True
+        status.dashboard_status = await client.status(status.dashboard)
+        return status.dashboard_status == HTTPStatus.OK
 
     async def _ask(self, client: ProxyClient, name: str) -> None:
         async with self._turns:

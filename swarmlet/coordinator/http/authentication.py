@@ -20,6 +20,8 @@ from swarmlet.coordinator.host.limiter import Limiter, source_of
 from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.http.proxies import Proxies
 from swarmlet.coordinator.state.people import People
+from swarmlet.coordinator.store.commands import AnyCommand, LabelNode
+from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.people import PrincipalKind, Proof
 from swarmlet.tokens.access import read_token
@@ -125,6 +127,13 @@ class Authenticator:
         return (
             access_of(principal) if principal is not None and principal.kind is PrincipalKind.PERSON else None
         )
+
+    def follow(self, command: AnyCommand, result: Result) -> None:
+        """Disconnect the senders who lose access by a command."""
+        if result.people:
+            self.changed()
+        if isinstance(command, LabelNode) and result.nodes:
+            self.relabeled(command.labels)
 
     def changed(self) -> None:
         """Disconnect each sender who has less access than at the start of the request."""

@@ -7,7 +7,7 @@ import contextlib
 import logging
 import socket
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from itertools import islice, tee
@@ -106,6 +106,19 @@ class PortConnections:
             extra = {"workload": service, "why": str(failures.exceptions[0])}
             logger.debug("a connection between two nodes failed", extra=extra)
         return is_joined
+
+    async def receive(
+        self, service: str, caller: Backend, take: Callable[[socket.socket], Awaitable[None]]
+    ) -> None:
+        """Carry a connection from a node until it ends; ``take`` gets the socket of its end here."""
+        try:
+            async with self._stream(caller, service) as stream:
+                ours, theirs = socket.socketpair()
+                with ours:
+                    await take(theirs)
+                    await stream.take_over(ours)
+        except (SwarmletError, OSError) as failure:
+            logger.debug("a connection from a node failed", extra={"service": service, "why": str(failure)})
 
     def has_room(self, node_uid: str, port: ShareKey) -> bool:
         """Return whether a port may have one more connection through a node."""

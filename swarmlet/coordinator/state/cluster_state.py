@@ -153,6 +153,11 @@ class ClusterState:
         self._changed_nodes: set[str] = set()
 
     @property
+    def dashboard(self) -> str:
+        """The domain of the dashboard; empty if it has none."""
+        return self.whole.cluster.dashboard
+
+    @property
     def whole(self) -> ClusterState:
         """The state of the whole cluster, of which this may be a section."""
         return self

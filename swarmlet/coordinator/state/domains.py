@@ -15,7 +15,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
-from swarmlet.link.network_messages import HTTP_PORT
+from swarmlet.link.network_messages import HTTP_PORT, PROXY_APP, Endpoint, Route
+from swarmlet.link.network_messages import Backend as RouteBackend
 from swarmlet.model.address import is_ip, is_loopback
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import PAST
@@ -26,6 +27,13 @@ from swarmlet.tokens.check import portless
 
 #: The most characters before ``.local``: mDNS announces them as one label too.
 _MOST_LOCAL: Final = 63
+
+#: The name of the proxy's route to the dashboard. No workload, replica or site can have it.
+DASHBOARD: Final = "DASHBOARD"
+#: That route. Its one replica is on no node, so an agent asks the coordinator for each connection.
+DASHBOARD_ROUTE: Final = Route(
+    PROXY_APP, DASHBOARD, (RouteBackend(DASHBOARD, (Endpoint(DASHBOARD, "", (HTTP_PORT,)),)),), ()
+)
 
 
 class Site(NamedTuple):
@@ -156,7 +164,8 @@ def local_names(
     if not addresses or (addresses[0] and not is_ip(addresses[0])):
         return {}
     place = LocalName(HTTP_PORT, addresses[0])
-    names = (site.domain.name.removesuffix(".local") for site in sites if site.domain.name.endswith(".local"))
+    domains = (cluster.dashboard, *(site.domain.name for site in sites))
+    names = (name.removesuffix(".local") for name in domains if name.endswith(".local"))
     return {name: place for name in names if len(name) <= _MOST_LOCAL and not name.startswith("*")}
 
 

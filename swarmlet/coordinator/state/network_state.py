@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import stopped_claimants
+from swarmlet.coordinator.state.domains import DASHBOARD, DASHBOARD_ROUTE, stopped_claimants
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.replicas import HEARD_OF
@@ -55,6 +55,7 @@ class NetworkState:
         self._ended: set[str] = set()
         #: The stopped workloads that may keep a path of a domain.
         self._stopped = stopped_claimants(cluster, cluster.workloads)
+        self._dashboard = cluster.dashboard
         self._directory: ServiceDirectory | None = None
         self._endpoints: dict[tuple[str, int | None, bool], list[net.Endpoint]] = {}
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
@@ -68,13 +69,19 @@ class NetworkState:
         """Who reaches whom."""
         if self._directory is None:
             scopes = acting_scopes(self._cluster.people.everybody())
-            self._directory = ServiceDirectory(self._workloads.values(), scopes, self._ended, self._stopped)
+            self._directory = ServiceDirectory(
+                self._workloads.values(), scopes, self._ended, self._stopped, self._dashboard
+            )
         return self._directory
 
     # ---- changes
 
     def follow(self, result: Result) -> bool:
         """Apply the changes of a command; return whether they may concern a table."""
+        if self._dashboard != self._cluster.dashboard:  # its command changes nothing else
+            self._dashboard, self._directory = self._cluster.dashboard, None
+            self._outdate()
+            return True
         if not (self._workloads or result.workloads):
             return False
         records = filter(None, map(self._cluster.assignments.get, result.assignments))
@@ -195,6 +202,10 @@ class NetworkState:
         is_found = any(record.workload_id in self.directory.reached_by(row) for row in callers)
         return is_found and record.node_uid != node_uid
 
+    def serves_dashboard(self, node_uid: str) -> bool:
+        """Return whether the dashboard has a domain, and a node runs the proxy."""
+        return bool(self._dashboard) and any(row.spec.proxy for row in self._running_on(node_uid))
+
     def nodes(self) -> set[str]:
         """Return the nodes that may need a table."""
         return set[str]().union(*map(self._nodes_of, self._workloads.values()))
@@ -235,6 +246,8 @@ class NetworkState:
                     if target.service not in backends:
                         backends[target.service] = self._backends(target, node_uid)
                     table[key] = _route(app, target, backends[target.service])
+        if self.serves_dashboard(node_uid):
+            table[f"{net.PROXY_APP}/{DASHBOARD}"] = DASHBOARD_ROUTE
         if running and opens_ports(self._cluster, node_uid):
             for one in self._node_ports(node_uid, running):
                 table[f"{one.workload_id}:{one.port.publish}{'/udp' * one.port.is_udp}"] = one

@@ -28,6 +28,8 @@ class ProxyStatus:
         trouble: Why it did not take its last configuration.
         loaded: The domains that it has.
         claimed: The hosts and paths of Ingresses, whether or not pods are behind them.
+        dashboard: The domain of the dashboard that it has.
+        dashboard_status: The HTTP status that a request for the dashboard got there; 0 before the first.
         root: The certificate of its own authority, as PEM.
         certificates: What visitors get.
         unusable: Why a certificate from a secret is of no use.
@@ -38,8 +40,15 @@ class ProxyStatus:
     trouble: str = ""
     loaded: frozenset[Domain] = frozenset()
     claimed: tuple[Domain, ...] = ()
+    dashboard: str = ""
+    dashboard_status: int = 0
     root: str = ""
     certificates: dict[str, Certificate] = field(default_factory=dict)
     unusable: dict[str, str] = field(default_factory=dict)
     failures: dict[str, str] = field(default_factory=dict)
     addresses: dict[str, tuple[str, ...]] = field(default_factory=dict)
+
+    @property
+    def names(self) -> set[str]:
+        """The names that it has, with that of the dashboard."""
+        return {self.dashboard, *(domain.name for domain in self.loaded)} - {""}

@@ -94,7 +94,7 @@ class ServiceDirectory:
     """The names of some workloads, for people who are limited to ``scopes``.
 
     The workloads whose ids are in ``ended`` keep their names within their application, and share none.
-    Those of ``stopped`` keep only the paths of their domains.
+    Those of ``stopped`` keep only the paths of their domains. No workload gets the domain ``dashboard``.
     """
 
     def __init__(
@@ -103,6 +103,7 @@ class ServiceDirectory:
         scopes: Collection[str] = (),
         ended: Collection[str] = (),
         stopped: Iterable[WorkloadRecord] = (),
+        dashboard: str = "",
     ) -> None:
         self._scopes = scopes
         self._ended = ended
@@ -115,7 +116,9 @@ class ServiceDirectory:
                 self._members[app].append(row)
                 self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
         #: The domains, each with its workloads.
-        self.sites: Sequence[Site] = sites_of(rows, ended, stopped)
+        self.sites: Sequence[Site] = [
+            site for site in sites_of(rows, ended, stopped) if site.domain.name != dashboard
+        ]
         #: The workload that serves them, if there is one; a new proxy stops those before it.
         self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
         #: The targets of each namespace for itself, and for the others by their scopes and by name.

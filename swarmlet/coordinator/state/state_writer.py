@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
-from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, UpdateNode
+from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, SetDashboardDomain, UpdateNode
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
@@ -112,6 +112,8 @@ class StateWriter:
         """Update memory after a change is on disk, and call the listeners."""
         if change.result.denied:
             self._notify(self._denial_listeners, change)
+        if isinstance(change.command, SetDashboardDomain):
+            self._cluster.cluster = replace(self._cluster.cluster, dashboard=change.command.name)
         try:
             self._update_cluster(change)
         except Exception:

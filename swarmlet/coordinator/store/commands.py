@@ -68,6 +68,12 @@ class SetApiPort(Command, frozen=True, kw_only=True, tag="set-api-port"):
     address: str = ""
 
 
+class SetDashboardDomain(Command, frozen=True, kw_only=True, tag="set-dashboard-domain"):
+    """Give the dashboard a domain, or with an empty ``name`` take it away."""
+
+    name: str
+
+
 class RotateDataKey(Command, frozen=True, kw_only=True, tag="turn-key"):
     """Record that secrets and environments are sealed with a new key from now on; it has no key itself."""
 
@@ -451,6 +457,7 @@ AnyCommand = (
     | RenewIntermediate
     | SetPairing
     | SetApiPort
+    | SetDashboardDomain
     | RotateDataKey
     | MintToken
     | RevokeToken
@@ -523,6 +530,7 @@ URGENT = (
     RenewIntermediate,
     SetPairing,
     SetApiPort,
+    SetDashboardDomain,
     SetAvailability,
     StopWorkload,
     StopNodeUpdate,

@@ -65,13 +65,13 @@ SECRETS: Final = """
 def cluster(db: sqlite3.Connection) -> ClusterRecord | None:
     """Return the cluster, or ``None`` before it was founded."""
     row = db.execute(
-        "SELECT cluster_id, name, root, intermediate, created_ms, pairing FROM cluster"
+        "SELECT cluster_id, name, root, intermediate, created_ms, pairing, dashboard FROM cluster"
     ).fetchone()
     if row is None:
         return None
     keys: dict[str, bytes] = dict(db.execute("SELECT kid, key FROM token_key ORDER BY kid"))
-    cluster_id, name, root, intermediate, created_ms, pairing = row
-    return ClusterRecord(cluster_id, name, root, intermediate, keys, created_ms, bool(pairing))
+    cluster_id, name, root, intermediate, created_ms, pairing, dashboard = row
+    return ClusterRecord(cluster_id, name, root, intermediate, keys, created_ms, bool(pairing), dashboard)
 
 
 def snapshot(db: sqlite3.Connection) -> Snapshot:

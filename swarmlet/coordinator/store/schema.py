@@ -464,6 +464,8 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     ),
     # The cause of an assignment's reason, if its agent sent one, and its latest series of exits.
     ("ALTER TABLE assignment ADD COLUMN cause TEXT", "ALTER TABLE assignment ADD COLUMN exits TEXT"),
+    # The domain at which the proxy serves the dashboard; empty for none.
+    ("ALTER TABLE cluster ADD COLUMN dashboard TEXT NOT NULL DEFAULT ''",),
 )
 
 VERSION: Final = len(MIGRATIONS)

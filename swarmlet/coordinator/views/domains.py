@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -74,8 +75,22 @@ class Domains:
         state, root = self._of_proxy, self._status.root
         proxy = ProxyView(row.workload_id, name, self.addresses, *state, root) if row else None
         return DomainList(
-            proxy=proxy, items=(*map(self._view, self._network.directory.sites), *self._empty())
+            proxy=proxy,
+            items=(*map(self._view, self._network.directory.sites), *self._empty()),
+            dashboard=self.dashboard(),
         )
+
+    def dashboard(self) -> DomainView | None:
+        """Return the domain of the dashboard, if it has one."""
+        if not (name := self._cluster.dashboard):
+            return None
+        certificate = self._status.certificates.get(name)
+        issued = (certificate.issuer, certificate.expires_ms) if certificate else ("", None)
+        return DomainView(name, "/", f"https://{name}", (), *self._dashboard_verdict(name), *issued)
+
+    def is_private(self, name: str) -> bool:
+        """Return whether a domain gets its certificate from the proxy's own authority."""
+        return self._proxy.is_private(name)
 
     def of(self, row: WorkloadRecord) -> Iterator[DomainView]:
         """Yield the domains of a workload."""
@@ -109,6 +124,9 @@ class Domains:
             yield Note("proxy", "no domain is served", self._of_proxy.why)
         elif self._of_proxy.state is DomainState.SERVED and self._of_proxy.why:
             yield Note("proxy-port", f"domains: {self._of_proxy.why}")
+        dashboard = self.dashboard()
+        if dashboard and dashboard.state is DomainState.FAILED and not self.has_note_for(dashboard):
+            yield Note("dashboard", f"the dashboard is not served at {dashboard.url}", dashboard.why)
         if empty := [one.url for one in self._empty()]:
             yield Note("ingress", f"no pod is behind the Ingress of {few(empty, 3)}", step=_SERVICES_SAY)
         if overdue := sorted(
@@ -187,6 +205,20 @@ class Domains:
             return _Verdict(DomainState.FAILED, f"visitors get error 502: {why}")
         return of_proxy if of_certificate == _SERVED else of_certificate
 
+    def _dashboard_verdict(self, name: str) -> _Verdict:
+        status = self._status
+        if (of_proxy := self._scheme_verdict(Domain(name))).state is not DomainState.SERVED:
+            return of_proxy
+        if status.dashboard != name:
+            return _Verdict(DomainState.WAITING, "the proxy has not loaded this domain yet")
+        of_certificate = self._certificate_verdict(name)
+        if of_certificate.state is not DomainState.SERVED or status.dashboard_status == HTTPStatus.OK:
+            return of_certificate
+        if not status.dashboard_status:
+            return _Verdict(DomainState.WAITING, "the dashboard has not answered through the proxy yet")
+        why = f"a request for the dashboard through the proxy got error {status.dashboard_status}"
+        return _Verdict(DomainState.FAILED, why)
+
     def _certificate_verdict(self, name: str) -> _Verdict:
         status, brought = self._status, self._network.directory.brought.get(name)
         certificate, failure = status.certificates.get(name), status.failures.get(name)
@@ -237,7 +269,8 @@ class Domains:
         return f"{self._scheme_of(domain)}://{domain.name}{path}"
 
     def _scheme_of(self, domain: Domain) -> str:
-        return "http" if self._proxy.is_private(domain.name) and not domain.certificate else "https"
+        is_plain = self.is_private(domain.name) and not domain.certificate
+        return "http" if is_plain and domain.name != self._cluster.dashboard else "https"
 
 
 def _why_closed(cluster: ClusterState, site: Site) -> str:

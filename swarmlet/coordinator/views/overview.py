@@ -66,6 +66,7 @@ async def overview(
         heartbeat_ms=facts.heartbeat_ms,
         lease_ms=facts.lease_ms,
         pairing=facts.pairing,
+        dashboard=cluster.dashboard,
         downloads=facts.downloads,
         local_nodes=_local_nodes(cluster),
         nodes=nodes,

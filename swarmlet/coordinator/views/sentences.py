@@ -192,6 +192,9 @@ _OWN: Final[Mapping[str, Callable[[Any, Names], str]]] = {
         f"created the join token {it.jti[:12]} for {it.max_uses} device{'s' * (it.max_uses > 1)}"
     ),
     "dismiss-problem": lambda it, _: f"{'undismissed' if it.undo else 'dismissed'} a problem: {it.name}",
+    "set-dashboard-domain": lambda it, _: (
+        f"gave the dashboard the domain {it.name}" if it.name else "turned off the dashboard's domain"
+    ),
     "set-api-port": lambda it, _: (
         f"opened the API to other machines at {it.address}"
         if it.address

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet.coordinator.peers.messages import AS
 from tests.integration.harness import eventually
 from tests.integration.internet import Visitor, caddy
 from tests.integration.namespaces import Network
@@ -38,6 +39,9 @@ def test_domains_are_served_and_changed_after_the_leader_was_killed(tmp_path: Pa
         group.stratoswarm_ok("domains", "on", "gate", "--program", program)
         deploy(web="shop.lan", admin="shop.lan/admin")
         group.stratoswarm_ok("stop", "admin")
+        group.stratoswarm_ok("ui", "--domain", "dash.lan")
+        browser = Visitor(visitor.host, gate.address, group.stratoswarm_ok("domains", "root"))
+        token = group.stratoswarm_ok("users", "token", "screen-viewer").strip()
         eventually(lambda: answers("shop.lan", "shop.lan/admin") == ["web", 503], "the closed path")
 
         group.members[leader := group.leader()].kill()
@@ -45,4 +49,7 @@ def test_domains_are_served_and_changed_after_the_leader_was_killed(tmp_path: Pa
         group.leader(leader)
         deploy(web="shop.lan", blog="blog.lan")
         eventually(lambda: answers("blog.lan") == ["blog"], "the new domain, by way of the new leader")
+        assert browser.ask("https://dash.lan/v1/me", Authorization=f"Bearer {token}").json["role"] == "viewer"
+        peer = browser.ask(f"https://dash.lan{AS}", Authorization=f"Bearer {token}")
+        assert peer.status == 404  # the routes for other coordinators are not served there
         assert answers("shop.lan", "shop.lan/admin") == ["web", 503]

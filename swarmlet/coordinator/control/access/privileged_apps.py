@@ -1,6 +1,7 @@
 """Lets only administrators change or enter an application that has a privileged workload. Pure.
 
-The whole application counts, because its services share volumes and a network.
+The whole application counts, because its services share volumes and a network. The proxy of domains
+is treated alike while it serves the dashboard, because it sees the tokens of administrators.
 """
 
 from __future__ import annotations
@@ -11,8 +12,9 @@ from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.command import ACTOR
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.oci import short_name, untagged
+from swarmlet.model.proxy_workload import APP
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec, host_access
@@ -24,11 +26,12 @@ def refuse_privileged(context: Context, specs: Iterable[WorkloadSpec], app: str 
     A workload also belongs to an earlier one of its name, whose volumes it would get.
 
     Raises:
-        SwarmletError: ``SWL-554``.
+        SwarmletError: ``SWL-554``, or as :func:`refuse_dashboard_proxy`.
     """
     if _is_trusted(context):
         return
-    cluster, apps = context.services.cluster.whole, {app}
+    cluster, apps, specs = context.services.cluster.whole, {app}, list(specs)
+    refuse_dashboard_proxy(context, specs, app)
     for spec in specs:
         named = _newest(cluster, cluster.names.named(spec.name))
         if host_access(spec) or any(_is_privileged(cluster, row) for row in named):
@@ -37,6 +40,27 @@ def refuse_privileged(context: Context, specs: Iterable[WorkloadSpec], app: str 
     for name in sorted(apps - {""}):
         if any(_is_privileged(cluster, row) for row in _newest(cluster, cluster.names.of_app(name))):
             raise error(Code.PRIVILEGED_APP, name=name)
+
+
+def refuse_dashboard_proxy(context: Context, specs: Iterable[WorkloadSpec], app: str = "") -> None:
+    """Refuse to touch a proxy, its application or its volumes while the dashboard has a domain.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    cluster = context.services.cluster.whole
+    if not cluster.dashboard or _is_trusted(context):
+        return
+    proxies = [row.spec for row in cluster.workloads.values() if row.spec.proxy]
+    apps, names = {APP, *(spec.app for spec in proxies)} - {""}, {spec.name for spec in proxies}
+    if app in apps or any(
+        spec.proxy or spec.name in names or spec.app in apps or (spec.one_off and spec.one_off.app in apps)
+        for spec in specs
+    ):
+        raise invalid_request(
+            "only an administrator may change or access the proxy while the dashboard has a domain",
+            "ask an administrator",
+        )
 
 
 def refuse_privileged_image(context: Context, image: str) -> None:

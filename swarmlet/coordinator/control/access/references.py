@@ -141,6 +141,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     coordinators.LeadRequest: {"name": Class.CLUSTER},
     coordinators.VoteRequest: {"node": Class.NODE},
     coordinators.EnterRequest: {"name": Class.CLUSTER},
+    people.DashboardRequest: {"domain": Class.DOMAIN},
     people.UserRequest: {"name": Class.CLUSTER},
 }
 

@@ -60,8 +60,9 @@ def claimed(
         faults = {domain: claims.add(spec, domain) for domain in spec.domains or ()}
         for domain, fault in faults.items():
             if fault and not domain.implied:
+                hint = "choose another domain or path, or first remove the domain from that workload"
                 raise invalid_request(
-                    fault, "choose another domain or path, or first remove the domain from that workload"
+                    fault, "choose another domain" if domain.name == cluster.dashboard else hint
                 )
             warnings += [f"{spec.own_name} gets no domain from its labels: {fault}"] if fault else []
         # A path above a lost guard might let everybody in. The others stay, or a shorter one gets them.
@@ -69,6 +70,29 @@ def claimed(
         granted = (domain for domain, fault in faults.items() if not fault)
         kept.append(_with(spec, [one for one in granted if not any(_covers(one, guard) for guard in guards)]))
     return kept, warnings
+
+
+def holder_of(cluster: ClusterState, name: str) -> str:
+    """Return the words for the application that has a domain, or may get it back; else nothing."""
+    rows = (row for row in cluster.workloads.values() if serves(row) and not is_over(cluster, row))
+    specs = (spec for row in rows for spec in (row.spec, *_possible_versions(cluster, row)))
+    holders = (spec for spec in specs if any(domain.name == name for domain in spec.domains or ()))
+    return next((_owner_in_words(cluster, spec) for spec in holders), "")
+
+
+def refuse_dashboards(cluster: ClusterState, spec: WorkloadSpec) -> None:
+    """Refuse to start a stored workload whose domain went to the dashboard.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    if any(domain.name == cluster.dashboard for domain in spec.domains or ()):
+        detail = f"the domain {cluster.dashboard} belongs to the dashboard now"
+        raise invalid_request(detail, f"deploy {spec.own_name} with another domain")
+
+
+def _owner_in_words(cluster: ClusterState, spec: WorkloadSpec) -> str:
+    return f"the app {spec.app}" if spec.app else shown_name(cluster, spec)
 
 
 def released(cluster: ClusterState, request: DeployRequest) -> tuple[Adjust, ...]:
@@ -166,10 +190,11 @@ class _Claims:
 
     def add(self, spec: WorkloadSpec, domain: Domain) -> str:
         """Give a workload a domain, or return why it does not get it."""
+        if domain.name == self._cluster.dashboard:
+            return f"the domain {domain.name} belongs to the dashboard"
         holder = self._names.setdefault(domain.name, spec)
         if owner_of(holder) != owner_of(spec):
-            owner = f"the app {holder.app}" if holder.app else shown_name(self._cluster, holder)
-            return f"the domain {domain.name} belongs to {owner}"
+            return f"the domain {domain.name} belongs to {_owner_in_words(self._cluster, holder)}"
         holder, first = self._places.setdefault(place_of(domain), (spec, domain))
         if not are_alike(domain, first):
             return (

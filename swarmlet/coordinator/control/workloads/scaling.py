@@ -11,7 +11,11 @@ from swarmlet.coordinator.control.access.name_checks import refuse_in_place
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
-from swarmlet.coordinator.control.deployments.domain_claims import refuse_regained, refuse_taken
+from swarmlet.coordinator.control.deployments.domain_claims import (
+    refuse_dashboards,
+    refuse_regained,
+    refuse_taken,
+)
 from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
@@ -89,6 +93,7 @@ def _check_domains(context: Context, row: WorkloadRecord, spec: WorkloadSpec, re
     sites = context.services.network.directory.sites
     refuse_regained(context.services.cluster, sites, row, spec)
     refuse_taken(sites, spec, replicas)
+    refuse_dashboards(context.services.cluster, spec)
 
 
 async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:

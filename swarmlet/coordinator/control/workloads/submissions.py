@@ -6,6 +6,7 @@ import secrets
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
+from swarmlet.coordinator.control.access.privileged_apps import refuse_dashboard_proxy
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import domain_claims
@@ -93,6 +94,7 @@ async def stop(context: Context, ref: str) -> WorkloadView:
     """Stop a workload; its volumes stay."""
     row = lookup.workload(context, ref)
     refuse_offsite(context.access, [row.spec])
+    refuse_dashboard_proxy(context, [row.spec])
     await context.writer.apply(
         StopWorkload(
             at_ms=context.now_ms(), actor=context.actor, key=context.key, workload_id=row.workload_id

@@ -33,7 +33,7 @@ export async function newToken() {
 export async function newInvitation() {
   const { data, known } = await secret(16);
   return {
-    digest: known, link: (made) => `https://${made.endpoints[0]}/#i=${plain(data)}`,
+    digest: known, link: (made) => `https://${made.dashboard || made.endpoints[0]}/#i=${plain(data)}`,
     text: (made) => invitation(made.endpoints.slice(0, ADDRESSES), unpacked(made.pin), data),
   };
 }

@@ -23,25 +23,30 @@ export function People() {
   const list = [...found.items].sort((a, b) => inOrder(a.name, b.name));
   return html`<h1>Users</h1>
     <${Failure} why=${failure} />
-    <${Switch} endpoints=${cluster.api} />
+    <${Switch} endpoints=${cluster.api} dashboard=${cluster.dashboard} />
     ${list.length === 0 && html`<p class="quiet">No users yet</p>`}
     <ul class="plain">${list.map((who) => html`<${Person} key=${who.name} of=${who} isLast=${admins.length === 1 && who.role === "admin"} again=${again} />`)}</ul>
-    ${cluster.api.length > 0 && html`<${LetIn} again=${again} />`}`;
+    ${(cluster.api.length > 0 || Boolean(cluster.dashboard)) && html`<${LetIn} again=${again} />`}`;
 }
 
 /** Opens or closes the port for other machines. */
-function Switch({ endpoints }) {
+function Switch({ endpoints, dashboard }) {
   const [note, setNote] = useState("");
   const [isAsking, setAsking] = useState(false);
   const [change, failure] = useChange();
   const isOn = endpoints.length > 0;
+  const whenOff = dashboard ? "The command line works only on the coordinator's machine." : "Only the coordinator's machine can manage the cluster.";
+  const affected = dashboard
+    ? `Users of the API port are disconnected immediately. The dashboard stays available at https://${dashboard}.`
+    : "All remote users are disconnected immediately, including you if you are on another machine. You can turn remote access on again from the coordinator's machine.";
   const turn = async (on) => setNote((await change("POST", "/v1/cluster/api", { on }))?.note || "");
   return html`<div class="panel switch"><div><strong id="switch">Remote access</strong>
-        <p class="quiet">${isOn ? `Users can connect at ${endpoints.join(", ")} with an invitation or a token.` : "Only the coordinator's machine can manage the cluster. Nodes are not affected."}</p>
+        <p class="quiet">${isOn ? `Users can connect at ${endpoints.join(", ")} with an invitation or a token.` : `${whenOff} Nodes are not affected.`}</p>
+        ${dashboard && html`<p class="quiet">Browsers sign in at https://${dashboard}, whether this switch is on or off.</p>`}
         ${note && html`<p class="warn" role="status">Note: ${note}</p>`}</div>
       <button type="button" role="switch" aria-checked=${isOn} aria-labelledby="switch" onClick=${() => (isOn ? setAsking(true) : turn(true))}></button></div>
     ${isAsking && html`<${Sure} yes="Turn off remote access" act=${() => turn(false)} close=${() => setAsking(false)}
-      text="All remote users are disconnected immediately, including you if you are on another machine. You can turn remote access on again from the coordinator's machine." />`}
+      text=${affected} />`}
     <${Failure} why=${failure} />`;
 }
 
@@ -60,10 +65,12 @@ function useCredential(change) {
     const answer = await change("POST", path, { digest, proof: "invitation", ...life });
     if (!answer) return;
     const addresses = answer.endpoints;
-    if (kind === "person") return setMade({ title: `Send this command to ${name}. It works once, within an hour:`, addresses, text: `stratoswarm login ${await text(answer)}` });
+    if (kind === "person" && addresses.length > 0) return setMade({ title: `Send this command to ${name}. It works once, within an hour:`, addresses, text: `stratoswarm login ${await text(answer)}` });
     const { qr } = invites() && await change("POST", "/qr", { text: link(answer) }) || {};
-    const hint = answer.pin && "The browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed.";
-    setMade({ title: `Open this link on the other device to sign in as ${name}. It works once, within an hour:`, addresses, text: link(answer), qr, hint });
+    const hint = answer.dashboard
+      ? answer.dashboard_is_private && "The browser will warn about the certificate unless it trusts the proxy's own certificate authority."
+      : answer.pin && "The browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed.";
+    setMade({ title: `Open this link on the other device to sign in as ${name}. It works once, within an hour:`, addresses: answer.dashboard ? [] : addresses, text: link(answer), qr, hint });
   };
   return [give, made && html`<div class="panel steps" role="status"><p>${made.title}</p>
     ${made.qr && html`<img class="code" src=${made.qr} alt="The address as a QR code" />`}<${Command} text=${made.text} />
@@ -127,6 +134,7 @@ function LetIn({ again }) {
   const [kind, setKind] = useState("person");
   const [role, setRole] = useState("viewer");
   const [exec, setExec] = useState(false);
+  const hasApi = useCluster()?.api.length > 0;
   const [change, failure] = useChange();
   const [give, made] = useCredential(change);
   const letIn = async (event) => {
@@ -139,7 +147,7 @@ function LetIn({ again }) {
   };
   const choice = (value, title) => html`<label><input type="radio" name="kind" checked=${kind === value} onChange=${() => setKind(value)} /> ${title}</label>`;
   return html`<h2>Add a user</h2><div class="columns"><form class="panel steps" onSubmit=${letIn}>
-      <fieldset><legend>Who</legend>${choice("person", "A person, who logs in with stratoswarm")}
+      <fieldset><legend>Who</legend>${choice("person", hasApi ? "A person, who logs in with stratoswarm" : "A person, who opens this dashboard")}
         ${choice("phone", "My phone or a screen, which opens this dashboard")}${choice("robot", "A program, which gets a token")}</fieldset>
       <label>Name <input name="name" required maxlength="63" autocomplete="off" autocapitalize="none" spellcheck="false" /></label>
       <${Role} value=${role} set=${setRole} /><${Scope} value=${scope} role=${role} set=${setScope} />

@@ -18,6 +18,7 @@ from swarmlet.coordinator.store.commands import (
     MintToken,
     RenewIntermediate,
     RevokeToken,
+    SetDashboardDomain,
     SetPairing,
 )
 from swarmlet.coordinator.store.effects import Effects
@@ -53,6 +54,12 @@ def set_pairing(db: sqlite3.Connection, command: SetPairing, effects: Effects) -
     """Turn pairing on or off."""
     changed = db.execute("UPDATE cluster SET pairing = ?1 WHERE pairing <> ?1", (int(command.on),))
     if changed.rowcount:
+        effects.touch()
+
+
+def set_dashboard_domain(db: sqlite3.Connection, command: SetDashboardDomain, effects: Effects) -> None:
+    """Record the domain of the dashboard."""
+    if db.execute("UPDATE cluster SET dashboard = ?1 WHERE dashboard <> ?1", (command.name,)).rowcount:
         effects.touch()
 
 

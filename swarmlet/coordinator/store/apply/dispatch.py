@@ -67,6 +67,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.InitCluster: cluster.init_cluster,
     commands.RenewIntermediate: cluster.renew_intermediate,
     commands.SetPairing: cluster.set_pairing,
+    commands.SetDashboardDomain: cluster.set_dashboard_domain,
     commands.DismissProblem: dismissals.dismiss,
     commands.ExpireDismissals: dismissals.expire,
     commands.SetReceiver: receivers.put,

@@ -220,6 +220,7 @@ NEEDED = {
     ("POST", "/v1/cluster/pairing"): Role.ADMIN,
     ("POST", "/v1/cluster/key"): Role.ADMIN,
     ("POST", "/v1/cluster/api"): Role.ADMIN,
+    ("POST", "/v1/cluster/dashboard"): Role.ADMIN,
     ("GET", "/v1/receivers"): Role.ADMIN,
     ("PUT", "/v1/receivers/{name}"): Role.ADMIN,
     ("DELETE", "/v1/receivers/{name}"): Role.ADMIN,
