@@ -25,6 +25,7 @@ from swarmlet.model.pasted_file import DomainEdit, EditRequest, PastedFile, Sche
 from swarmlet.model.people import (
     ApiPortRequest,
     CredentialRequest,
+    DashboardRequest,
     Granted,
     GrantRequest,
     LoginRequest,
@@ -106,6 +107,7 @@ __all__ = [
     "Condition",
     "ContainerOptions",
     "CredentialRequest",
+    "DashboardRequest",
     "DeployRequest",
     "Domain",
     "DomainEdit",

@@ -180,6 +180,7 @@ node's *journal* is the file in which it stores its assigned workloads.
 | A Kubernetes Service that selects one pod (the optional field `replica`), and the proxy's options `behind` and `private` | 1 | 0.4.0. An older coordinator ignores them |
 | Recent events (`history/events.1`), the usage of services (`history/services.1`), and the last hour of the nodes' measurements (`history/hour/`) | 1 | 0.4.0. An older coordinator ignores them |
 | A node's record of the backups that it has verified (`verified-backups.json`), and the audit record of a damaged backup | 1 | 0.4.0. An older agent ignores the file, and an older coordinator only lists the record |
+| The dashboard's domain in the cluster's database | 21 | 0.4.0. Upgrade all coordinators before you set it |
 
 ## In a container
 

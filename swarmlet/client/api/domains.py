@@ -1,4 +1,4 @@
-"""The route of domains."""
+"""The routes of domains."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from swarmlet.client.transport import Routes
 from swarmlet.model.views import DomainList
 
 if TYPE_CHECKING:
+    from swarmlet.model.people import DashboardRequest
     from swarmlet.model.requests import ProxyRequest
 
 
@@ -21,3 +22,7 @@ class DomainsRoutes(Routes):
     def set_proxy(self, request: ProxyRequest) -> DomainList:
         """Start the proxy or change its options, without waiting until it serves."""
         return self._transport.change(DomainList, "POST", "/v1/domains/proxy", request)
+
+    def set_dashboard(self, request: DashboardRequest) -> DomainList:
+        """Give the dashboard a domain, or take it away."""
+        return self._transport.change(DomainList, "POST", "/v1/cluster/dashboard", request)
