@@ -296,7 +296,9 @@ class Hub:
         detail = (
             event.detail.decode(errors="replace") if event.what == "event" else _SAID_BY.get(event.why, "")
         )
-        if event.what in _SHOWN_EVENTS:
+        # After a restart the coordinator meets all members anew.
+        is_repeated = event.what == "joined" and self.happenings.had_joined(event.about)
+        if event.what in _SHOWN_EVENTS and not is_repeated:
             self.happenings.add(self._clock.wall_ms(), "gossip", event.what, event.about, detail)
 
     def _note_removal(self, node_uid: str) -> None:

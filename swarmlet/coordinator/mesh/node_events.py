@@ -89,6 +89,12 @@ class Happenings:
         earlier = (event for event in self._kept if event.sequence <= self._restored)
         return any((one.what, one.node_uid, one.detail) == (what, node_uid, _cut(detail)) for one in earlier)
 
+    def had_joined(self, node_uid: str) -> bool:
+        """Return whether a node took part in gossip before the start, and has had no event of it since."""
+        own = (one for one in reversed(self._kept) if one.node_uid == node_uid and one.source == "gossip")
+        last = next((event for event in own if event.what != "event"), None)
+        return last is not None and last.sequence <= self._restored and last.what in {"joined", "back"}
+
     def add_notice(self, at_ms: int, node_uid: str, notice: str) -> None:
         """Add an event if a node's notice of interruption came, changed or was withdrawn."""
         own = (event for event in reversed(self._kept) if event.node_uid == node_uid)

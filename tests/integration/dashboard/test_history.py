@@ -50,10 +50,12 @@ def test_events_and_graphs_are_there_after_a_kill_and_go_with_their_app(world: W
     assert [one for one in before if one not in after] == [one for one in before if "sesame" in one["detail"]]
     assert b"sesame" not in stored()
     assert [one["sequence"] for one in after] == sorted({one["sequence"] for one in after})
-    assert [one for one in after[len(before) :] if one["source"] == "work"] == []
     assert [one["node"] for one in after if one["what"] == "revoked"] == ["old"]
     assert graph(*node).items() >= {*[*of_node.items()][:-2]} != set()
     assert graph(*web).items() >= of_web.items()
+
+    eventually(lambda: len(graph(*web)) > len(of_web), "a measurement after the restart", 70)
+    assert {one["source"] for one in events()[len(before) :]} == {"lease"}
 
     world.stratoswarm_ok("stop", "--app", "shop")
     world.stratoswarm_ok("start", "shop")

@@ -69,11 +69,12 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
         detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
         raise invalid_request(detail, "bring that node back online, or choose another host folder") from None
     steps, items = context.services.transfers.steps, []
-    target = BackupsTarget(request.folder, verified=True)
+    target, damaged = BackupsTarget(request.folder, verified=True), context.services.cluster.damaged_backups
     for name, about in (await steps.ask(lender.node_uid, target, dict[str, int | tuple[int, bool]])).items():
         size, verified = (about, False) if isinstance(about, int) else about
         if view := _view(name, size, verified=verified):
-            items.append(view)
+            is_damaged = (lender.node_uid, request.folder, view.app, view.made_ms // 1000) in damaged
+            items.append(msgspec.structs.replace(view, verified=False) if is_damaged else view)
     return BackupList(items=tuple(items[:MOST_LISTED]))
 
 

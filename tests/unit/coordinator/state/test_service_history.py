@@ -48,10 +48,11 @@ async def test_a_history_belongs_to_a_name_until_its_removal_and_stays_within_a_
     async with api(tmp_path) as client:
         cluster, history = client.parts.cluster, ServiceHistory()
         await client.ask("POST", "/v1/workloads", {**SERVICE, "name": "web"})
-        (first,) = cluster.workloads.values()
-        cluster.put_workload(first := replace(first, stopping=True, created_ms=1000 * (NOW_S - 10)))
-        await client.ask("POST", "/v1/workloads", {**SERVICE, "name": "web", "constraints": ["label.room==lab"]})
-        (second,) = (row for row in cluster.workloads.values() if row is not first and not row.stopping)
+        await client.ask("POST", "/v1/workloads/web/stop", {})
+        in_lab = {**SERVICE, "name": "web", "constraints": ["label.room==lab"]}
+        await client.ask("POST", "/v1/workloads", in_lab)
+        first, second = cluster.workloads.values()
+        cluster.put_workload(first := replace(first, created_ms=1000 * (NOW_S - 10)))
         cluster.put_workload(second := replace(second, created_ms=1000 * (NOW_S + 40)))
         for at_s, row, cpu in (NOW_S, first, 100), (NOW_S + 60, second, 300):
             history.add(Measured(at_s, ((key_of(row), row.created_ms, Usage(cpu, 1)),)))
