@@ -20,7 +20,7 @@ from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
-from swarmlet.coordinator.control.deployments.editing import Saved
+from swarmlet.coordinator.control.deployments import editing
 from swarmlet.coordinator.control.deployments.file_marks import mark_of
 from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
@@ -401,7 +401,10 @@ def test_a_coordinator_that_ended_for_good_knows_why_while_it_has_its_database(t
 
 def test_a_saved_file_still_matches_the_workload_that_it_deployed() -> None:
     sample = msgspec.json.decode((RELEASED / "saved-file-1.json").read_bytes())
-    saved, spec = msgspec.convert(sample["saved"], Saved), msgspec.convert(sample["spec"], WorkloadSpec)
+    saved, spec = (
+        msgspec.convert(sample["saved"], editing.Saved),
+        msgspec.convert(sample["spec"], WorkloadSpec),
+    )
     assert (saved.source, saved.marks) == ("command", {"web": (mark_of(spec),)})
 
 

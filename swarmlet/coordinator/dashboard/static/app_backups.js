@@ -55,6 +55,7 @@ export function AppBackups({ app }) {
   const [transfers, askTransfers] = useTransfers(() => { askVolumes(); setTurn((before) => before + 1); }, begun);
   const [asked, setAsked] = useState(/** @type {Found | null} */ (null));
   const task = useTask();
+  const [change, confirmation] = useFileChange(app);
   const seen = useBackups(app, placesOf(folders?.items || []), turn);
   const [shown, more] = useSome(seen?.backups || [], SHOWN);
   if (!folders || !volumes) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
@@ -74,8 +75,9 @@ export function AppBackups({ app }) {
       <button type="button" aria-label="Download the backup of ${timeOf(one)}"
         onClick=${() => task.run(`Downloading ${size(one.size)} ...`, () => download(one))}><${Icon} name="download" />Download</button></td></tr>`;
   return html`<div>${own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up. Host folders are not part of backups.</p>`}
-      ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} />`
+      ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} change=${change} />`
     : html`<div class="panel notice"><${NoFolder} /></div>`)}</div>
+    ${confirmation}
     <div class="heading"><h2>Backups</h2><span role="status" class="quiet">${task.busy}</span></div>
     <div><${Failure} why=${task.failure} /></div>${transfers}
     <div>${asked && html`<${Restore} key=${asked.name} backup=${{ ...asked, path: `/v1/backups/${part(asked.name)}/restore` }} present=${own}
@@ -86,9 +88,11 @@ export function AppBackups({ app }) {
     : seen && html`<${Empty} icon="archive" title="No backups yet">A backup has the app's volumes and its settings, and can be restored on any node.<//>`}</div>`;
 }
 
-/** @param {{ app: App, policy?: BackupPolicy, places: [string, Place][], volumes: Volume[], backUp: (place: Place) => void }} props */
-function Schedule({ app, policy, places, volumes, backUp }) {
-  const [change, confirmation] = useFileChange(app);
+/**
+ * @param {{ app: App, policy?: BackupPolicy, places: [string, Place][], volumes: Volume[], backUp: (place: Place) => void,
+ *   change: (edit: object, byHand: string) => void }} props
+ */
+function Schedule({ app, policy, places, volumes, backUp, change }) {
   const homes = new Set(volumes.filter((one) => !one.leftover).map((one) => one.node));
   const usual = places.find(([, place]) => (policy ? place.folder === policy.folder && [place.node, undefined].includes(policy.node) : !homes.has(place.node)));
   const [title, setTitle] = useState((usual || places[0])[0]);
@@ -118,6 +122,5 @@ function Schedule({ app, policy, places, volumes, backUp }) {
         <label>Backups to keep <input name="keep" type="number" min="1" max="1000" required defaultValue=${policy?.keep || 7} /></label>
         <button class="primary">Save schedule</button>
         ${policy && html`<button type="button" onClick=${() => change({ backup: null }, "remove the schedule from x-backup in your file")}>Turn off</button>`}</div>
-      ${homes.has(place.node) && html`<p class="warn">${place.node} also has this app's data. If that node is lost, so are these backups.</p>`}</form>
-    ${confirmation}`;
+      ${homes.has(place.node) && html`<p class="warn">${place.node} also has this app's data. If that node is lost, so are these backups.</p>`}</form>`;
 }
