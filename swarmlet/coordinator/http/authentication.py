@@ -15,12 +15,12 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.control.access.roles import STRANGER, Access, access_of, is_less, unknown
+from swarmlet.coordinator.control.access.roles import STRANGER, Access, Role, access_of, is_less, unknown
 from swarmlet.coordinator.host.limiter import Limiter, source_of
 from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.http.proxies import Proxies
 from swarmlet.coordinator.state.people import People
-from swarmlet.coordinator.store.commands import AnyCommand, LabelNode
+from swarmlet.coordinator.store.commands import AnyCommand, LabelNode, SetDashboardDomain
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.people import PrincipalKind, Proof
@@ -134,6 +134,11 @@ class Authenticator:
             self.changed()
         if isinstance(command, LabelNode) and result.nodes:
             self.relabeled(command.labels)
+        if isinstance(command, SetDashboardDomain) and command.name:
+            # Any of these requests may be a shell in the proxy, which only administrators may have now.
+            for access, _, visitor, _ in list(self._open_requests.values()):
+                if access.exec and access.role is Role.OPERATOR and not access.scope:
+                    visitor.hang_up()
 
     def changed(self) -> None:
         """Disconnect each sender who has less access than at the start of the request."""

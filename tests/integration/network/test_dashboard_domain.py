@@ -83,6 +83,15 @@ def until_served(home: Home) -> None:
     eventually(lambda: listed(home)["state"] == "served", "the dashboard being served")
 
 
+def until_gone(visitor: Visitor, name: str) -> None:
+    def is_gone() -> bool:
+        with contextlib.suppress(ConnectionError):  # a new configuration closes connections
+            return b"no app is served" in visitor.ask(f"http://{name}").body
+        return False
+
+    eventually(is_gone, f"the end of {name}")
+
+
 def websocket(visitor: Visitor, path: str, headers: dict[str, str]) -> socket.socket:
     """Open a WebSocket, and send the token as its first message, as a browser does."""
     connection = visitor.connect(NAME)
@@ -186,6 +195,7 @@ def test_no_app_gets_the_name_by_a_path_a_start_a_wildcard_or_a_certificate(clus
         assert cluster.visitor.ask(f"{URL}/v1/me", Host=host, **cluster.admin).json["role"] == "admin"
     for name in ("wild", "both"):
         cluster.stratoswarm_ok("stop", "--app", name)
+    until_gone(cluster.visitor, "both.example.org")
 
 
 def test_an_operator_can_neither_set_the_name_nor_touch_the_proxy(cluster: Home) -> None:
@@ -259,6 +269,18 @@ def test_invitations_for_the_command_line_still_lead_to_the_api_port(cluster: Ho
     assert cluster.visitor.ask(f"{URL}/v1/me", X_Forwarded_User="ana").status == 401
 
 
+def test_an_operators_shell_in_the_proxy_ends_when_the_dashboard_gets_a_domain(cluster: Home) -> None:
+    cluster.stratoswarm_ok("ui", "--domain", "off")
+    access = cluster.stratoswarm_ok(
+        "users", "token", "ci", "--role", "operator", "--exec", "--access"
+    ).strip()
+    words = [*cluster.of_cluster.stratoswarm, "exec", "domains", "--", "sh", "-c", "echo inside; sleep 200"]
+    shell = cluster.start(words, "shell.log", cluster.desk, STRATOSWARM_ACCESS=access)
+    eventually(lambda: "inside" in shell.output, "the shell")
+    cluster.stratoswarm_ok("ui", "--domain", NAME)
+    assert shell.process.wait(30)
+
+
 def test_an_agent_of_0_3_0_behind_a_router_serves_a_private_name_until_that_is_off(cluster: Home) -> None:
     far, token = cluster.behind_router("far"), cluster.token("--allow", "ports")
     today, cluster.of_devices = cluster.of_devices, programs("75a9d9a9")
@@ -279,11 +301,5 @@ def test_an_agent_of_0_3_0_behind_a_router_serves_a_private_name_until_that_is_o
     assert beside.ask("https://dash.lan/v1/me", **cluster.admin).json["role"] == "admin"
     assert beside.ask("http://dash.lan/v1/me", **cluster.admin).status == 308
     cluster.stratoswarm_ok("ui", "--domain", "off")
-    eventually(lambda: "no app is served" in _page(beside, "http://dash.lan"), "the end of the route")
+    until_gone(beside, "dash.lan")
     cluster.deploy(app("heir", "dash.lan"))
-
-
-def _page(visitor: Visitor, url: str) -> str:
-    with contextlib.suppress(ConnectionError):  # a new configuration closes connections
-        return visitor.ask(url).body.decode()
-    return ""

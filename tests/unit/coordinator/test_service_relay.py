@@ -7,14 +7,18 @@ import contextlib
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.port_connections import PortConnections
 from swarmlet.coordinator.port_proxy import PortProxy
 from swarmlet.coordinator.service_relay import ServiceRelay
+from swarmlet.coordinator.state.domains import DASHBOARD
+from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, error
 from swarmlet.link.network_messages import ConnectRefused, ConnectWant, NetworkHello
 from swarmlet.link.stream_targets import CallerTarget, PortTarget
+from swarmlet.model.network_spec import Proxy
 from tests.fakes.network import ANA, IN_LAB, Named, service
 
 WANT = ConnectWant(7, "shop", "shop-db.0.1", 5432)
@@ -80,6 +84,25 @@ async def test_a_request_that_no_name_leads_to_opens_nothing(node, want, is_logg
         "a node tried to connect to a workload that it is not allowed to reach" in caplog.messages
     ) == is_logged
     assert not any(scene.state._neighbours.values())
+
+
+@pytest.mark.parametrize(
+    ("domain", "node", "app"),
+    [("dash.lan", "gate", "~"), ("", "gate", "~"), ("dash.lan", "a", "~"), ("dash.lan", "gate", "shop")],
+)
+async def test_only_the_proxy_reaches_the_dashboard_and_only_while_it_has_a_domain(domain, node, app) -> None:
+    async def take(connection) -> None:
+        connection.close()
+
+    scene = Scene()
+    scene.run(service("own/domains", proxy=Proxy()), "gate")
+    scene.relay.on_dashboard, scene.cluster.cluster = take, replace(scene.cluster.cluster, dashboard=domain)
+    scene.state.follow(Result())
+    is_allowed = (domain, node, app) == ("dash.lan", "gate", "~")
+    assert (f"{app}/{DASHBOARD}" in scene.state.table_of(node)) == is_allowed
+    answers = await scene.ask(node, ConnectWant(7, app, DASHBOARD, 80))
+    opened = [("gate", CallerTarget(7))]
+    assert (answers, scene.opened) == (([], opened) if is_allowed else ([ConnectRefused(7)], []))
 
 
 async def test_a_replica_that_is_asked_to_stop_gets_no_connection() -> None:

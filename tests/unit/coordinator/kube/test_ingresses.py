@@ -14,6 +14,7 @@ from swarmlet.coordinator.kube.views.nodes import address_of
 from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.state.domains import with_closed
 from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.commands import SetDashboardDomain
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.proxy_workload import proxy_deployment
 from tests.unit.coordinator.kube.test_deploys import deploy, versions
@@ -59,6 +60,15 @@ async def test_objects_come_and_go_in_any_order_without_a_restart(tmp_path, last
         assert not (await kube.ok("DELETE", "Secret/pem")).warnings
         assert (kube.spec().domains, await secrets(kube)) == ((Domain(HOST),), [])
         assert versions(kube) == {"web": 1}
+
+
+async def test_an_ingress_does_not_get_the_domain_of_the_dashboard(tmp_path) -> None:
+    async with kube_api(tmp_path) as kube:
+        await kube.far.parts.store.apply(SetDashboardDomain(at_ms=1, actor="uid:0", name=HOST))
+        await kube.create(workload(), SERVICE, SECRET)
+        with pytest.raises(AssertionError, match="belongs to the dashboard"):
+            await kube.create(INGRESS)
+        assert not kube.spec().domains
 
 
 async def test_a_certificate_stays_while_a_domain_has_it_and_goes_with_its_namespace(tmp_path) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from swarmlet.coordinator.control.deployments.deploy import steer_of
 from swarmlet.coordinator.control.deployments.domain_claims import claimed
+from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SteerWorkload
 from swarmlet.errors import SwarmletError
 from swarmlet.model import features
@@ -49,6 +50,16 @@ def test_labels_keep_their_other_paths_which_would_go_to_another_workload() -> N
     named = with_proxy(Domain(SHOP), Domain(SHOP, "/api"))
     (spec,), _ = claimed(named.cluster, [service("shop/admin", domains=(taken, free)).spec])
     assert spec.domains == (free,)
+
+
+def test_labels_do_not_get_the_domain_of_the_dashboard_and_a_workload_that_has_it_gets_no_site() -> None:
+    named = with_proxy(Domain(SHOP))
+    named.cluster.cluster = msgspec.structs.replace(named.cluster.cluster, dashboard=SHOP)
+    named.state.follow(Result())
+    asked = service("shop/api", domains=(Domain(SHOP, "/v1", implied=True),)).spec
+    (spec,), (warning,) = claimed(named.cluster, [asked])
+    assert (bool(spec.domains), "belongs to the dashboard" in warning) == (False, True)
+    assert not named.state.directory.sites
 
 
 def at(name: str, path: str = "/", host: str = SHOP) -> dict[str, object]:
