@@ -76,4 +76,4 @@ def test_a_misspelt_field_or_a_wrong_value_is_named(fields: str, named: str) -> 
 def test_each_field_of_a_workload_has_the_description_of_the_manual() -> None:
     fields = SCHEMA["definitions"]["SubmitRequest"]["properties"]
     assert [name for name, field in fields.items() if "description" not in field] == []
-    assert fields["replicas"]["description"] == "how many copies run"
+    assert fields["replicas"]["description"] == "The number of copies to run"

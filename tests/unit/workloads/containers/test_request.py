@@ -466,7 +466,7 @@ def test_a_frame_that_claims_four_gigabytes_costs_nothing(tmp_path: Path) -> Non
         (b'HTTP/1.0 404 Not Found\r\n\r\n{"message":"no such container"}', "404 .*no such container"),
         (b"hello\r\n\r\n", "not from a container engine"),
         (b"HTTP/1.0 2000 OK\r\n\r\n", "not from a container engine"),
-        (b"HTTP/1.0 500 Oops\r\n\r\n", "500 it does not say why"),
+        (b"HTTP/1.0 500 Oops\r\n\r\n", "500 the engine gave no reason"),
         (b"", "0 bytes"),
         (b"x" * 600_000, "."),
     ],
