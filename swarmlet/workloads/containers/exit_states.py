@@ -34,6 +34,7 @@ _NO_SCRIPT = re.compile(rb"\x7fELF|(?i:syntax error)|cannot execute binary file"
 _BROKEN = re.compile(
     r"rootless netns|slirp4netns|pasta failed|netavark|iptables failed|failed to create endpoint"
     r"|creating overlay mount|no space left on device|input/output error"
+    r"|network \S+ not found|network not found"  # pruned just before the start; the next try creates it again
 )
 
 _READ_ONLY = (

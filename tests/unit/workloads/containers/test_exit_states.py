@@ -113,10 +113,16 @@ def test_a_program_that_may_well_run_here_is_only_missing(made_for: str, process
     )
 
 
-def test_an_engine_whose_own_means_fail_is_a_fault_of_the_node() -> None:
-    broken = exit_states.why_broken(
-        "failed to mount runtime directory for rootless netns: no such file", "pi"
-    )
+@pytest.mark.parametrize(
+    "words",
+    [
+        "failed to mount runtime directory for rootless netns: no such file",
+        "failed to set up container networking: network swarmlet-shop-6411d8f4 not found",
+        "unable to find network with name or ID swarmlet-shop-6411d8f4: network not found",
+    ],
+)
+def test_an_engine_whose_own_means_fail_is_a_fault_of_the_node(words: str) -> None:
+    broken = exit_states.why_broken(words, "pi")
     assert broken is not None
     assert broken.code in NODE_FAULTS
     assert exit_states.why_broken("unable to find user nosuch", "pi") is None
