@@ -149,7 +149,7 @@ def test_backups_are_scheduled_made_downloaded_and_restored(world: World, tab: T
     eventually(lambda: starts(world) == 2 and world.workload("db")["update"]["phase"] == "settled", "db")
     page.get_by_role("button", name="Restore the backup").click()
     button(page, "Restore diary")
-    expect(page.get_by_text("is in place on pi")).to_be_visible()
+    expect(page.get_by_text(re.compile(r"restored diary-\S+ on pi"))).to_be_visible()
     expect(state(page)).to_have_text("running")
     eventually(lambda: starts(world) == 2, "one start on the data of the backup")
 

@@ -460,7 +460,8 @@ def test_finished_work_is_counted_and_what_failed_needs_a_look(world: World, tab
     world.stratoswarm_ok("problems", "dismiss", listed.split()[0])
     expect(page.get_by_text("1 dismissed")).to_be_visible()
     world.stratoswarm_ok("stop", "broken")
-    expect(page.get_by_role("main")).not_to_contain_text("broken")
+    expect(page.get_by_text("1 dismissed")).to_have_count(0)
+    expect(page.locator(".problems li", has_text="broken")).to_have_count(0)
     tab.open("workloads")
     button(page, "Show finished")
     expect(page.get_by_role("row", name=re.compile("^Select fine"))).to_contain_text("1/1")
@@ -585,7 +586,7 @@ def test_what_the_command_line_started_is_edited_as_a_file(world: World, tab: Ta
     options = "--name edited --mode service --memory 64m -e WORD=one --stop-grace 2s"
     world.stratoswarm_ok("run", *options.split(), "--", "sh", "-c", "echo $WORD; exec sleep 600")
     page = tab.open("workloads/edited")
-    page.get_by_role("link", name="Edit").click()
+    page.get_by_role("link", name="Edit", exact=True).click()
     box, row = Editor(page), page.get_by_role("row", name="edited")
     expect(row).to_contain_text("unchanged")
     box.fill(box.text.replace("one", "two"))

@@ -24,7 +24,11 @@ join_cluster() {
   download </dev/null
   check_file
   choose_user </dev/null
-  printf '%s\n' "$token" | $as_root "$file" join --at-boot --token-file - --cluster "$cluster" "$@" && exit
+  printf '%s\n' "$token" | $as_root "$file" join --at-boot --token-file - --cluster "$cluster" "$@" && {
+    rm -rf "$directory"
+    sync 2>/dev/null # or a power cut right now would bring the download back
+    exit 0
+  }
   status=$?
   say "this device was not set up: swarmlet $version ended with exit code $status"
   exit "$status"
