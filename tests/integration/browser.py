@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, ConsoleMessage, Error, Page, StorageState, sync_playwright
@@ -46,7 +46,9 @@ class Editor:
         self.wait_for(text)
 
     def wait_for(self, text: str) -> None:
-        eventually(lambda: self.text == text, f"the editor having {text[:60]!r}")
+        with suppress(AssertionError):
+            eventually(lambda: self.text == text, "the text")
+        assert self.text == text, f"the editor has {self.text!r}"
 
     @property
     def text(self) -> str:

@@ -133,6 +133,7 @@ class Life:
         page.get_by_label("Cron schedule").fill("* * * * *")
         button(page, "Save schedule")
         button(page, "Save and deploy")
+        expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
 
     def update(self, old: str, new: str, stage: str, result: str = "Deployed board") -> None:
         editor = Editor(self._tab.open("apps/board/file"))

@@ -1,6 +1,6 @@
 // @ts-check
 // An editor for YAML that shows errors on their lines. CodeMirror is loaded when the editor is opened.
-import { html, useEffect, useRef, useState } from "./vendor/preact.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
 import { load } from "./library.js";
 
 /** @param {any} editor @param {Fault[]} faults @returns {() => void} What removes the marks again. */
@@ -49,7 +49,8 @@ export function Editor({ label, text, faults, isReadOnly, onChange, control }) {
     Promise.all([load("codemirror.js"), load("codemirror.css")]).then(() => load("codemirror_yaml.js")).then(open, () => setFailed(true));
     return () => { isHere = false; };
   }, []);
-  useEffect(() => {
+  // A plain effect could run after the next key, and would put the older text back.
+  useLayoutEffect(() => {
     // The editor keeps its lines without their line endings.
     if (editor && editor.getValue() !== text.replace(/\r\n?/g, "\n")) {
       const wasEmpty = !editor.getValue();
