@@ -204,6 +204,7 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks, and
     ``notes`` what a restore has decided. The stage has copied or read ``done`` of ``size`` bytes.
     ``recovery`` has the applications of a lost node, and ``restored`` the name that a restore has deployed.
+    ``workloads`` are those whose volumes it copies.
     """
 
     id: str
@@ -220,6 +221,7 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     can_cancel: bool = False
     restored: str = ""
     recovery: tuple[RecoveryView, ...] = ()
+    workloads: tuple[str, ...] = ()
 
 
 class TransferList(View, frozen=True, kw_only=True):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -292,8 +293,14 @@ async def write_into_folder(
     for source, sender in sources.items():
         what = "the configuration" if source == COORDINATOR else f"the data on {source}"
         job.report(f"copying {what}" + ("" if source == lender.name else f" to {lender.name}"))
+        job.is_stalled = partial(_is_down, steps.cluster, source)
         async with steps.watching(lender.node_uid, archive.name, job.progress):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
+    job.is_stalled = lambda: False
     job.report(f"writing the archive on {lender.name}")
     with job.past_cancelling():
         return await steps.ask(lender.node_uid, archive, Written)
+
+
+def _is_down(cluster: ClusterState, name: str) -> bool:
+    return any(node.name == name and node.state is NodeState.DOWN for node in cluster.nodes.values())

@@ -25,8 +25,16 @@ class Job:
 
     def __init__(self, job_id: str, name: str, workloads: Iterable[str], *, can_cancel: bool) -> None:
         self.workloads = frozenset(workloads)
-        self.view = TransferView(id=job_id, name=name, stage="begins", can_cancel=can_cancel)
+        self.view = TransferView(
+            id=job_id,
+            name=name,
+            stage="begins",
+            can_cancel=can_cancel,
+            workloads=tuple(sorted(self.workloads)),
+        )
         self.is_cancelled = False
+        #: Whether it only waits for a node that is down. It then gives way to other jobs, such as a recovery.
+        self.is_stalled: Callable[[], bool] = lambda: False
 
     def report(self, stage: str) -> None:
         """Record what happens now."""
@@ -81,16 +89,25 @@ class Jobs:
         Raises:
             SwarmletError: ``SWL-572``.
         """
-        names = frozenset(workloads)
-        for job in self._jobs.values():
-            if not job.view.ended and job.workloads & names:
+        for job in self._copying(frozenset(workloads)):
+            if not job.is_stalled():
                 raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is in progress: {job.view.stage}")
+
+    def _copying(self, names: frozenset[str]) -> list[Job]:
+        return [job for job in self._jobs.values() if not job.view.ended and job.workloads & names]
+
+    def _claim(self, names: frozenset[str]) -> None:
+        """Cancel the stalled jobs of some workloads, or raise as :meth:`refuse_busy`."""
+        self.refuse_busy(names)
+        for job in self._copying(names):
+            self.cancel(job.view.id)
 
     def extend(self, job: Job, workloads: Iterable[str]) -> None:
         """Let a job copy the volumes of further workloads, or raise as :meth:`refuse_busy`."""
         names = frozenset(workloads) - job.workloads
-        self.refuse_busy(names)
+        self._claim(names)
         job.workloads |= names
+        job.view = replace(job.view, workloads=tuple(sorted(job.workloads)))
 
     def start(
         self,
@@ -103,7 +120,7 @@ class Jobs:
     ) -> Job:
         """Begin a job for the request with the idempotency key ``key``, or raise as :meth:`refuse_busy`."""
         job = Job(_id_of(key), name, workloads, can_cancel=can_cancel)
-        self.refuse_busy(job.workloads)
+        self._claim(job.workloads)
         for ended in [job_id for job_id, other in self._jobs.items() if other.view.ended][:-_REMEMBERED]:
             del self._jobs[ended]
         self._jobs[job.view.id] = job

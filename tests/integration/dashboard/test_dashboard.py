@@ -508,7 +508,7 @@ def test_a_pasted_file_is_checked_deployed_and_changed(world: World, tab: Tab) -
     button(page, "Check")
     button(page, "Line 5")
     assert box.box.evaluate("box => box.CodeMirror.getSelection()") == "    mood: service"
-    for key in ("Escape", "Tab"):
+    for key in ("Escape", "Tab", "Tab"):  # past the editor's scrolling area
         page.keyboard.press(key)
     expect(page.get_by_text("Variables", exact=True)).to_be_focused()
     expect(page.get_by_role("button", name="Deploy")).to_have_count(0)

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.client import Swarm
-from swarmlet.errors import SwarmletError, retold
-from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions
+from swarmlet.errors import Code, SwarmletError, retold
+from swarmlet.model.backups import BackupRequest, FolderRestoreRequest, RestoreOptions
 from tests.integration.data.test_backups import says
 from tests.integration.harness import Running, World, eventually
 from tests.integration.three import three
@@ -167,6 +167,23 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert "VERSION" not in world.workload("web")["spec"]["env"]
     assert node_of(world, "db") == ["mini"]
     assert swarm.recover("nas") == ()
+
+
+def test_a_backup_that_waits_for_the_lost_node_gives_way_to_the_recovery(
+    world: World, nas: Running, swarm: Swarm
+) -> None:
+    deploy(world, "git", db=service("nas"))
+    back_up(world, "git")
+    nas.process.send_signal(signal.SIGSTOP)
+    (begun,) = swarm.api.volumes.back_up("git", BackupRequest(folder="backups")).items
+    assert begun.workloads == ("db",)
+    world.wait_state("nas", "down")
+    (done,) = swarm.recover("nas")
+    nas.kill()
+    assert done.state == "recovered"
+    says(world, "db", "starts: nas mini.")
+    (backup,) = (one for one in swarm.api.volumes.transfers().items if one.id == begun.id)
+    assert backup.code == Code.TRANSFER_CANCELLED
 
 
 def test_an_app_that_fits_no_other_node_is_named_by_the_recovery_and_by_why(

@@ -92,7 +92,7 @@ export function AppActions({ app, removal }) {
       ${app.workloads.some(isActive) && toggle("Stop", "square")}${toggle("Remove", "trash-2", "danger")}</div>
     <div class="whole">
       ${asking === "Stop" && html`<${Sure} yes="Stop ${app.name}" close=${close} act=${() => task.run("Stopping ...", () => stop(app, isUnrestricted))}
-        text="All services of ${app.name} will stop. Its data is kept, and you can start it again." />`}
+        text="All services of ${app.name} will stop. Its data is kept, and you can start it again. After that, you cannot roll back to earlier deployments." />`}
       ${asking === "Remove" && html`<${Removal} app=${app} close=${close} act=${removeApp} mayDelete=${isUnrestricted} />`}
       <${Failure} why=${task.failure || removal.failure} /></div>`;
 }

@@ -39,6 +39,15 @@ function useBackups(app, places, turn) {
   return seen;
 }
 
+/**
+ * Returns the transfers that were begun on this page, and the app's last one if it still runs or has failed, as a scheduled backup may.
+ * @param {App} app @param {{ id: string, ended: boolean, code: string, workloads: string[] }[]} all @param {string[]} begun
+ */
+function notable(app, all, begun) {
+  const last = all.filter(({ workloads }) => app.workloads.some((one) => workloads.includes(one.spec.name))).pop();
+  return all.filter((one) => begun.includes(one.id) || (one === last && (!one.ended || one.code)));
+}
+
 /** @param {Found} backup */
 async function download({ name, size: bytes, place }) {
   const file = await askFile(`/v1/folders/${part(place.folder)}/backups/${part(name)}?node=${part(place.node)}`);
@@ -52,7 +61,11 @@ export function AppBackups({ app }) {
   const [volumes, , askVolumes] = useAnswer("/v1/volumes");
   const [turn, setTurn] = useState(0);
   const [begun, setBegun] = useState(/** @type {string[]} */ ([]));
-  const [transfers, askTransfers] = useTransfers(() => { askVolumes(); setTurn((before) => before + 1); }, begun);
+  const [transfers, askTransfers] = useTransfers(() => { askVolumes(); setTurn((before) => before + 1); }, (all) => notable(app, all, begun));
+  useEffect(() => {
+    const timer = setInterval(() => document.hidden || askTransfers(), REFRESH_MS);
+    return () => clearInterval(timer);
+  }, []);
   const [asked, setAsked] = useState(/** @type {Found | null} */ (null));
   const task = useTask();
   const [change, confirmation] = useFileChange(app);
@@ -111,7 +124,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
   return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy ? "running" : "ailing"} words=${policy ? "on" : "off"} /></div>
       <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button></div>
     <form class="panel" aria-label="Backup schedule" onSubmit=${submit}>
-      <p>${policy ? `${SCHEDULES[policy.schedule] || `At ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}.`
+      <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}.`
     : `${app.name} is not backed up automatically. Times are in ${timezone}.`}</p>
       <div class="fields"><label>How often <select value=${isCustom ? "" : schedule} onChange=${choose}>
           ${Object.entries(SCHEDULES).map(([times, words]) => html`<option value=${times}>${words}</option>`)}<option value="">Custom</option></select></label>

@@ -31,9 +31,12 @@ function wayBack(app, parts, at) {
   };
 }
 
+/** @param {Version} version */
+const imageOf = (version) => version.image?.split("/").pop()?.split("@")[0];
+
 /** @param {Part} part */
 function changesOf({ workload, version }) {
-  const image = version.image?.split("/").pop()?.split("@")[0];
+  const image = imageOf(version);
   const changes = version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? `created${image ? ` from ${image}` : ""}` : image;
   return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version}</span> ${changes}</p>
     ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
@@ -75,10 +78,10 @@ export function Deployments({ app }) {
     return html`<button type="button" aria-label="Roll back to ${timeOf(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
   };
   const latest = deployments[0]?.parts.map(({ workload, version }) => ({ workload_id: workload.workload_id, name: workload.name, version: version.version }));
-  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} />`}</div>
+  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} isPast />`}</div>
     <h2>History</h2>
     <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
-      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
+      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${imageOf(version)})` : ""}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
       <${Failure} why=${task.failure} /></div>
     <${Table} name="Deployments" columns=${["When", "Status", "Who", "What changed", "Action"]}>
       ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>

@@ -43,6 +43,7 @@ export function Editor({ label, text, faults, isReadOnly, onChange, control }) {
         mode: "yaml", theme: "swarm", lineNumbers: true, tabSize: 2, indentUnit: 2, screenReaderLabel: label, dragDrop: false, lineWrapping: true,
       });
       made.on("change", (/** @type {any} */ _, /** @type {{ origin: string }} */ change) => change.origin !== "outside" && changed.current(made.getValue()));
+      made.getScrollerElement().tabIndex = 0; // so that the keyboard can scroll it without moving the cursor
       bindKeys(made);
       setEditor(made);
     };

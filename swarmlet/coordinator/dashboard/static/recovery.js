@@ -25,9 +25,11 @@ export function Recovery({ path: [node = ""] }) {
     <${Failure} why=${failure} />
     <div aria-live="polite">${job ? html`<ul class="rows"><${Transfer} of=${job} again=${again} /></ul>` : !failure && html`<${Loading} />`}</div>
     ${job?.recovery.length > 0 && html`<${Table} name="Apps of ${node}" columns=${["App", "State", "Restore to", "Backup", "Note"]}>
-      ${job.recovery.map((one) => html`<tr key=${one.app}><th scope="row">${one.app}</th>${cell("State", STATES[one.state])}${cell("Restore to", one.to || "-")}
+      ${job.recovery.map((one) => html`<tr key=${one.app}><th scope="row"><a href="#/apps/${encodeURIComponent(one.app)}">${one.app}</a></th>${cell("State", STATES[one.state])}${cell("Restore to", one.to || "-")}
         ${cell("Backup", one.made_ms ? html`${new Date(one.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" })}, <${Moment} ms=${one.made_ms} />` : "-")}
-        ${cell("Note", one.notes.join("; ") || "-")}</tr>`)}<//>`}
+        ${cell("Note", one.notes.join("; ") || "-", "text")}</tr>`)}<//>`}
+    ${job?.code && html`<button type="button" onClick=${() => begin({ dry_run: true })}>Try again</button>`}
+    ${job?.recovery.some((one) => one.state === "recovered") && html`<p>If ${node} is gone for good, remove it on <a href="#/nodes/${encodeURIComponent(node)}">its page</a>.</p>`}
     ${planned.length > 0 && html`<p><strong>Data written since the last backup will be lost.</strong> If ${node} may come back, wait for it instead.</p>
       <button type="button" class="danger" onClick=${() => begin({ apps: planned.map((one) => one.app) })}>Recover ${planned.length === 1 ? planned[0].app : `${planned.length} apps`}</button>`}`;
 }

@@ -36,8 +36,11 @@ function useWorkloads(ids) {
   return workloads;
 }
 
-/** @param {{ name: string, changes: Pick<Change, "workload_id" | "name" | "version">[], children?: unknown }} props */
-export function Rollout({ name, changes, children }) {
+/**
+ * `isPast` is for a deployment that was not followed from its start: what fails now may have worked then.
+ * @param {{ name: string, changes: Pick<Change, "workload_id" | "name" | "version">[], isPast?: boolean, children?: unknown }} props
+ */
+export function Rollout({ name, changes, isPast, children }) {
   const workloads = useWorkloads(changes.map((one) => one.workload_id));
   const nowMs = useClock(1000);
   const isLive = useIsLive();
@@ -49,7 +52,9 @@ export function Rollout({ name, changes, children }) {
   });
   /** @param {string} result */
   const has = (result) => rows.some(({ progress }) => progress.result === result);
+  const wasRejected = rows.some(({ change, one }) => one?.update?.failed === change.version);
   const [title, state, words] = !isLive ? [`Deployment of ${name}`, "unknown", "unknown"]
+    : has("failed") && isPast && !wasRejected ? [`${name} is not working now`, "failed", "failing"]
     : has("failed") ? [`The deployment of ${name} failed`, "failed", "failed"]
     : has("busy") ? [`Deploying ${name} ...`, "starting", "in progress"]
     : has("waiting") ? [`The deployment of ${name} is waiting`, "pending", "waiting"]

@@ -10,12 +10,12 @@ const DAMAGED = "SWL-573";
 
 /**
  * Returns the last transfers as rows, what asks for them at once, and their list; `ended` is called when none is under way any more.
- * With `ids`, only those transfers count.
+ * `choose` picks the transfers that count.
  * @returns {[unknown, () => void, any[]]}
  */
-export function useTransfers(ended, ids) {
+export function useTransfers(ended, choose = (/** @type {any[]} */ all) => all) {
   const [transfers, , again] = useAnswer("/v1/transfers");
-  const items = (transfers?.items || []).filter((one) => !ids || ids.includes(one.id));
+  const items = choose(transfers?.items || []);
   const isBusy = items.some((one) => !one.ended);
   useEffect(() => {
     const id = isBusy && setInterval(again, TRANSFER_MS);
