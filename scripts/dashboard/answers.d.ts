@@ -10,7 +10,7 @@ type Problem = { workloads: { workload_id: string }[] };
 
 type BackupPolicy = { schedule: string; timezone?: string; folder?: string; node?: string; keep?: number };
 type Spec = {
-  app?: string; image?: string; command: string[]; port?: number; stop_grace_s: number; pod?: object; container?: { host?: object };
+  name: string; app?: string; image?: string; command: string[]; port?: number; stop_grace_s: number; pod?: object; container?: { host?: object };
   backup?: BackupPolicy;
   ports?: { port?: number; publish?: number }[]; domains?: { name: string; path?: string }[]; update?: { healthy_for_s: number };
 };
