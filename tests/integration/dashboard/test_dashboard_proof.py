@@ -99,7 +99,7 @@ def look(tab: Tab, stage: str, *pages: str) -> None:
             page.emulate_media(color_scheme=scheme)
             page.set_viewport_size({"width": width, "height": 900 if width > 400 else 740})
             if folder := os.environ.get("PICTURES"):
-                page.wait_for_timeout(200)
+                page.wait_for_timeout(500)
                 name = re.sub(r"\W", "-", where or "")[:30]
                 page.screenshot(path=f"{folder}/{stage}-{name}-{width}-{scheme}.png", full_page=True)
             if (

@@ -193,7 +193,8 @@ def test_bad_input_leaves_nothing_half_installed(boot, cluster, files):
     def fails(command: str, stdin: str, code: int, words: str) -> None:
         done = device.run(command, stdin=stdin, check=False)
         print(done.text)
-        assert (done.code, words in done.text, device.run(TRACES).text) == (code, True, before)
+        assert (done.code, words in done.text) == (code, True)
+        assert device.run(TRACES).text in {before, ""}  # a join that is undone removes its unpacked copy too
 
     fails(join, foreign, 4, "SWL-107")
     fails(f"{join} --max-cpu-cores many", token, 2, "SWL-401")

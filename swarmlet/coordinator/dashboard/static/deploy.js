@@ -122,7 +122,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
     <form class="file" onSubmit=${(event) => { event.preventDefault(); checkIt(file); }}
       onDragOver=${(event) => event.dataTransfer.types.includes("Files") && event.preventDefault()} onDrop=${drop}>
       <div class="heading"><h2>${id ? "File" : "Paste or drop a file"}</h2>
-        <span class="quiet">${id ? html`<${Origin} of=${file} isEdited=${drafts.has(key)} />` : "Compose, docker run or Kubernetes"}</span></div>
+        <span class="quiet">${id ? !seen.done && html`<${Origin} of=${file} isEdited=${drafts.has(key)} />` : "Compose, docker run or Kubernetes"}</span></div>
       <${Editor} label=${label} text=${file.text} faults=${seen.checked?.faults || typed} isReadOnly=${isLocked} control=${selectLine}
         onChange=${(text) => edit({ text })} />
       ${!file.read_only && html`<details open=${Boolean(!id && file.variables) || undefined}><summary>Variables</summary>

@@ -36,11 +36,13 @@ export function Graph({ title, from, step, series, format, least }) {
     let isHere = true;
     const width = () => place.current.clientWidth;
     const resize = () => made?.setSize({ width: width(), height: HEIGHT });
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    const recolour = () => made?.redraw();
     const draw = (Plot) => {
       if (!isHere) return;
       const axis = { stroke: () => colour("--quiet"), grid: { stroke: () => colour("--line"), width: 1 }, ticks: { show: false } };
       made = new Plot({
-        width: width(), height: HEIGHT, legend: { show: false }, cursor: { y: false },
+        width: width(), height: HEIGHT, padding: [8, 28, 0, 0], legend: { show: false }, cursor: { y: false },
         series: [{}, ...series.map((_, at) => ({
           stroke: () => colour(isSingle ? "--accent" : `--part${at % COLOURS}`), width: 2, fill: isSingle ? () => colour("--good-soft") : undefined,
           points: { show: false, filter: loners },
@@ -50,9 +52,15 @@ export function Graph({ title, from, step, series, format, least }) {
       }, data, place.current);
       setPlot(made);
       window.addEventListener("resize", resize);
+      scheme.addEventListener("change", recolour);
     };
     Promise.all(["uplot.js", "uplot.css"].map(load)).then(() => draw(window.uPlot), () => {}); // the values stand above it in words
-    return () => { isHere = false; window.removeEventListener("resize", resize); made?.destroy(); };
+    return () => {
+      isHere = false;
+      window.removeEventListener("resize", resize);
+      scheme.removeEventListener("change", recolour);
+      made?.destroy();
+    };
   }, []);
   useEffect(() => { plot?.setData(data); }, [plot, from, series]);
   const known = series[0].values.filter((value) => value !== null);
