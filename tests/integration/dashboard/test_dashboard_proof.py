@@ -110,7 +110,7 @@ def look(tab: Tab, stage: str, *pages: str) -> None:
 
 def opened_text(tab: Tab, link: str | re.Pattern) -> str:
     with tab.page.expect_popup() as opened:
-        tab.page.get_by_role("link", name=link).click()
+        tab.page.get_by_role("link", name=link).first.click()
     with opened.value as other:
         return other.locator("body").inner_text()
 
@@ -153,7 +153,7 @@ def application(world: World, tab: Tab, received: list) -> None:
     deploy(COMPOSE)
     shows("Holidays 1")
     web = f"workloads/{world.workload('photos%2Fweb')['workload_id']}"
-    tab.open(web).get_by_role("link", name="Edit").click()
+    tab.open(web).get_by_role("link", name="Edit", exact=True).click()
     box.wait_for(COMPOSE)
     deploy(COMPOSE.replace("Holidays", "Winter"))
     shows("Winter 2")
@@ -172,7 +172,7 @@ def application(world: World, tab: Tab, received: list) -> None:
     expect(page.get_by_text(re.compile(r"restored \S+ on "))).to_be_visible(timeout=120_000)
     tab.open(web)
     shows("Winter 3")  # the version and the count of the backup, and one start
-    page.get_by_role("link", name="Edit").click()
+    page.get_by_role("link", name="Edit", exact=True).click()
     expect(page.get_by_role("button", name="Deploy")).to_be_visible()
     deploy(COMPOSE.replace("photos:1", "photos:2"), "The deployment of photos failed")
     began = time.monotonic()
