@@ -87,7 +87,7 @@ def test_the_volume_of_a_process_stays_the_same(world: World, tmp_path: Path, fo
     if os.geteuid() == 0:
         os.mknod(volume("a", "db") / "null", stat.S_IFCHR | 0o600, os.makedev(1, 3))
         refused = world.stratoswarm("migrate", "db", "--to", "b")
-        assert (refused.returncode, "would lack the device of 'null' in db/data" in refused.stderr) == (
+        assert (refused.returncode, "would lose the device file of 'null' in db/data" in refused.stderr) == (
             1,
             True,
         )

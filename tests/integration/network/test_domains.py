@@ -73,7 +73,7 @@ def until_served(home: Home, url: str) -> None:
 
 
 def test_the_first_domain_offers_the_proxy_which_needs_a_node_that_may_open_ports(cluster: Home) -> None:
-    assert f"web: {SHOP} would not be served: domains are off:" in cluster.deploy(shop(), "--dry-run")
+    assert f"web: {SHOP} would not be served: domains are off;" in cluster.deploy(shop(), "--dry-run")
     assert (
         "domains are off; to start the proxy that serves them, run  stratoswarm domains on"
         in cluster.deploy(shop())

@@ -280,7 +280,7 @@ def test_a_deployment_warns_once_of_published_ports_behind_which_nothing_listens
         assert "nothing listens on port 80 of admin yet; see its logs:  stratoswarm logs" in warning
         assert "warning" not in world.stratoswarm("deploy", str(file)).stderr
         assert not _answers(mute := int(ports[0].partition(":")[0]))
-        assert f"of port {mute} failed, because nothing was listening on port 80" in world.stratoswarm_ok(
+        assert f"to port {mute} failed, because nothing was listening on port 80" in world.stratoswarm_ok(
             "why", "admin"
         )
         assert "can be reached" not in done.stdout + done.stderr
