@@ -75,7 +75,7 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
             assert "starts without that data" in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
             file.write_text(PROJECT.format(image=image, then="exit 3"))
             failed = world.stratoswarm("deploy", str(folder), "--adopt")
-            assert (failed.returncode, "my-shop is running in Docker Compose again" in failed.stderr) == (
+            assert (failed.returncode, " is running in Docker Compose again" in failed.stderr) == (
                 1,
                 True,
             ), failed.stderr

@@ -43,7 +43,7 @@ def test_the_data_is_copied_only_where_the_app_will_find_it(tmp_path: Path) -> N
         assert f"into {folder} on right" in home.deploy(app("node.hostname == right"), "--use-shared")
         assert inside(home, "tv", "echo more >> /config/note") == ""
         assert (folder / "note").read_text() == "kept\nmore\n"
-        assert f"left, right share {folder}" in home.deploy(app())
+        assert f"left, right all share the host folder {folder}" in home.deploy(app())
         assert (
             f"host folders are not moved ({folder})"
             in home.stratoswarm("nodes", "drain", "right", timeout_s=120).stderr
