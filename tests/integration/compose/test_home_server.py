@@ -208,7 +208,7 @@ def test_after_an_edit_no_path_gets_the_data_of_one_that_looks_alike(home: Home,
     deploy(*first)
     home.stratoswarm_ok("exec", "web", "--", "touch", "/a/A", "/b/B", "/c/C")
     assert "unchanged" in deploy(*first).stdout
-    assert "would not see the files" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
+    assert "would lose access to its data" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
     said = deploy("/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g").stderr
     assert re.findall(r"now holds the data that web previously had at (/\w)", said) == ["/c", "/d"], said
     assert home.stratoswarm_ok("exec", "web", "--", "find", "/e", "/f", "-type", "f") == "/f/C\n"
