@@ -3,7 +3,7 @@
 import { html, useState } from "./vendor/preact.js";
 import { ask, Refusal } from "./wire.js";
 import { counted, Failure, few, size, Sure, useAnswer, useMay, useTask } from "./parts.js";
-import { nodesOf } from "./apps.js";
+import { nodesOf, pageOf } from "./apps.js";
 import { Icon } from "./icon.js";
 import { modeOf } from "./work.js";
 
@@ -87,6 +87,7 @@ export function AppActions({ app, removal }) {
     onClick=${() => setAsking(asking === title ? "" : title)}><${Icon} name=${icon} />${title}</button>`;
   return html`<div class="tools actions"><span role="status" class="quiet">${task.busy}</span>
       ${canStart && html`<button type="button" class="primary" onClick=${start}><${Icon} name="play" />Start</button>`}
+      ${!canStart && html`<a class="button primary" href=${pageOf(app, "file")}><${Icon} name="rocket" />Update</a>`}
       ${app.workloads.filter(isActive).some(isService) && html`<button type="button"
         onClick=${() => task.run("Restarting ...", () => restart(app))}><${Icon} name="rotate-cw" />Restart</button>`}
       ${app.workloads.some(isActive) && toggle("Stop", "square")}${toggle("Remove", "trash-2", "danger")}</div>

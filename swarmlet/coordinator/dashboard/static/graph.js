@@ -4,6 +4,8 @@ import { load } from "./library.js";
 
 const HEIGHT = 150;
 const COLOURS = 12;
+// The distances of the value axis's lines. Each is a whole percent of a CPU, so that no label is rounded.
+const STEPS = Array.from({ length: 13 }, (_, power) => [10, 20, 50].map((step) => step * 10 ** power)).flat();
 /** Each time span with the history that it is a part of, and its length in seconds. */
 export const SPANS = { "1 hour": ["hour", 3600], "1 day": ["week", 86400], "7 days": ["week", 604800] };
 
@@ -40,14 +42,14 @@ export function Graph({ title, from, step, series, format, least }) {
     const recolour = () => made?.redraw();
     const draw = (Plot) => {
       if (!isHere) return;
-      const axis = { stroke: () => colour("--quiet"), grid: { stroke: () => colour("--line"), width: 1 }, ticks: { show: false } };
+      const axis = { stroke: () => colour("--quiet"), grid: { stroke: () => colour("--line"), width: 1 }, ticks: { show: false }, font: "12px Inter, system-ui, sans-serif" };
       made = new Plot({
         width: width(), height: HEIGHT, padding: [8, 28, 0, 0], legend: { show: false }, cursor: { y: false },
         series: [{}, ...series.map((_, at) => ({
           stroke: () => colour(isSingle ? "--accent" : `--part${at % COLOURS}`), width: 2, fill: isSingle ? () => colour("--good-soft") : undefined,
           points: { show: false, filter: loners },
         }))],
-        axes: [{ ...axis, size: 28, space: 80, values: times }, { ...axis, size: 62, values: (_, ticks) => ticks.map(format) }],
+        axes: [{ ...axis, size: 28, space: 80, values: times }, { ...axis, size: 62, incrs: STEPS, values: (_, ticks) => ticks.map(format) }],
         scales: { x: { range: ({ data: [at] }) => [at[0], at.at(-1)] }, y: { range: (_, low, high) => [Math.min(0, low), Math.max(high, least)] } },
       }, data, place.current);
       setPlot(made);
@@ -65,8 +67,9 @@ export function Graph({ title, from, step, series, format, least }) {
   useEffect(() => { plot?.setData(data); }, [plot, from, series]);
   const known = series[0].values.filter((value) => value !== null);
   const last = (values) => format(values.filter((value) => value !== null).at(-1));
+  const most = (values) => format(Math.max(0, ...values.filter((value) => value !== null)));
   return html`<figure><figcaption><strong>${title}</strong>
       ${isSingle ? html`<span>${last(known)} <span class="quiet">min ${format(Math.min(...known))}, max ${format(Math.max(...known))}</span></span>`
-    : series.map(({ name, values }, at) => html`<span key=${name}><span class="swatch part${at % COLOURS}"></span> ${name} <span class="quiet">${last(values)}</span></span>`)}</figcaption>
+    : series.map(({ name, values }, at) => html`<span key=${name}><span class="swatch part${at % COLOURS}"></span> ${name} <span class="quiet">max ${most(values)}</span></span>`)}</figcaption>
     <div ref=${place} aria-hidden="true"></div></figure>`;
 }
