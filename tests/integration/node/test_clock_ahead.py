@@ -95,7 +95,7 @@ def test_accepting_the_clock_mends_what_a_released_version_left(
     def was_told() -> bool:
         # By 400 days its certificate is over for too long to be renewed.
         trouble = str(local.send_command(str(world.directory / "old"), local.Command("status"), 10))
-        return "certificate renewed" in agent.output or "the coordinator refused this node for now" in trouble
+        return "certificate renewed" in agent.output or "it refused this node for now" in trouble
 
     eventually(was_told, "the member being told the wrong time", 90)
     world.of_cluster = TODAY
