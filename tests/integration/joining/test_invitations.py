@@ -49,7 +49,7 @@ def test_a_form_holds_a_token_that_is_one_and_what_to_paste_alone_is_data(cluste
     revoke = re.search(r"token revoke --data-dir \S+ (\w+)", done.stderr)
     assert revoke is not None
     assert json.loads(inspected.stdout)["jti"].startswith(revoke.group(1))
-    assert "is valid for one device" in done.stdout
+    assert "admits one device" in done.stdout
     quiet = cluster.stratoswarm(*CREATE, "--output", form, "-q")
     assert quiet.stderr == ""
     assert len(quiet.stdout.splitlines()) == len(done.stdout.splitlines())

@@ -133,7 +133,7 @@ def test_one_port_has_ten_thousand_connections_and_leaves_room_for_another(clust
         echo([visitor.connect(8081) for _ in range(100)])
         assert "listens" in cluster.stratoswarm("logs", "broker").stdout
         notes = cluster.view("cluster", "status")["notes"]
-        assert any(note.startswith("pi carries") and "port 1883 of broker has" in note for note in notes)
+        assert any(note.startswith("pi has") and "port 1883 of broker has" in note for note in notes)
     eventually(lambda: max(descriptors(cluster)) < 200, "the end of all at once", 60)
     with Visitor(cluster) as visitor:
         echo([visitor.connect(1883)])

@@ -70,7 +70,7 @@ def test_a_published_port_leads_to_each_replica_in_turn(world: World) -> None:
     own = free_port()
     done = world.stratoswarm("run", "--name", "web", "--replicas", "3", "-p", f"{port}:{own}", *server)
     assert f"another replica on the node already listens on port {own}" in done.stderr
-    assert f"next: -p {port}:  " in done.stderr
+    assert f"next: use  -p {port}:  " in done.stderr
     assert f"of web already uses port {own} on that node" in done.stderr
     world.stratoswarm_ok("stop", "web")
     done = world.stratoswarm("run", "--name", "web", "--replicas", "2", "-p", f"{port}:", *server)
@@ -233,7 +233,7 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
         server = ("--", "/usr/bin/python3", "-c", SERVER)
-        told = f"port {port} of the coordinator is taken by "
+        told = f"port {port} of the coordinator is in use by "
         done = world.stratoswarm("run", "--name", "web", "-p", f"{port}:", *server)
         assert (done.returncode, told in done.stderr) == (1, True)
         assert "web is published at" not in done.stderr

@@ -351,7 +351,7 @@ def test_volumes_move_to_a_released_agent_and_back_and_their_originals_stay(
         )
         assert index(source).read_bytes() == index(target).read_bytes() == content
         world.stratoswarm_ok(
-            *moved.stderr.partition("until:  stratoswarm ")[2].splitlines()[0].split(), "--yes"
+            *moved.stderr.partition("until you run:  stratoswarm ")[2].splitlines()[0].split(), "--yes"
         )
         backup = world.stratoswarm("volume", "backup", "db", f"{tmp_path}/{target}.tar")
         assert (backup.returncode, "too old" in backup.stderr) == (0, target == "old")
