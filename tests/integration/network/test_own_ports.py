@@ -134,7 +134,7 @@ def test_an_agent_that_keeps_8080_is_named_and_the_deployment_fails(home: Home, 
     pid = asked(home, "status", None if why == "chosen" else home.directory / "pi")["pid"]
     done = home.stratoswarm("deploy", shop(home), *(["--detach"] if why == "chosen" else []))
     named = (
-        f"port 8080 of the coordinator is in use by Swarmlet's agent (process {pid};"
+        f"port 8080 of the coordinator is taken by Swarmlet's agent (process {pid};"
         " to change its port, set SWARM_API_PORT"
     )
     assert done.returncode == 1
@@ -147,7 +147,7 @@ def test_the_holder_of_a_published_port_is_the_one_at_its_address(home: Home) ->
     assert home.desk is not None
     done = home.stratoswarm("deploy", shop(home, 7946), "--dry-run")
     assert re.search(
-        r"in use by Swarmlet's coordinator \(process \d+; to change its port, set STRATOSWARM_PORT",
+        r"taken by Swarmlet's coordinator \(process \d+; to change its port, set STRATOSWARM_PORT",
         done.stderr,
     )
     with socket_on(home.desk) as other:  # beside the agent, which has the port at 127.0.0.1

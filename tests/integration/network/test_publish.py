@@ -233,7 +233,7 @@ def test_a_published_port_that_another_program_has_is_told_wherever_the_workload
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
         server = ("--", "/usr/bin/python3", "-c", SERVER)
-        told = f"port {port} of the coordinator is in use by "
+        told = f"port {port} of the coordinator is taken by "
         done = world.stratoswarm("run", "--name", "web", "-p", f"{port}:", *server)
         assert (done.returncode, told in done.stderr) == (1, True)
         assert "web is published at" not in done.stderr

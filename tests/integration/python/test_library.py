@@ -178,7 +178,7 @@ def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> No
         (lambda: job.wait(timout=1), "did you mean timeout?"),
         (lambda: job.logs(folow=False), "did you mean follow?"),
         (lambda: Swarm(acess="x"), "did you mean access?"),
-        (lambda: job.wait("1s"), "give a number of seconds"),
+        (lambda: job.wait("1s"), "pass a number of seconds"),
         (lambda: job.exec("cat", input=5), "give bytes or a string"),
         (job.exec, "pass each word of the command as a separate string"),
         (
