@@ -127,7 +127,7 @@ def test_what_cannot_work_is_refused_before_anything_starts(world: World, run: R
     limited = world.stratoswarm_ok("users", "token", "bo", "--role", "operator", "--on", "team=a", "--access")
     before = len(world.ask("/v1/workloads?all=true")["items"])
     expected = (
-        "SWL-400: SwarmCluster cannot take this int as n_workers",
+        "SWL-400: SwarmCluster does not accept this int as n_workers",
         "memry",
         "SWL-400: SwarmCluster sets replicas automatically",
         "no node can run a worker with 9000000 MB of memory next: request fewer resources",

@@ -179,11 +179,11 @@ def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> No
         (lambda: job.logs(folow=False), "did you mean follow?"),
         (lambda: Swarm(acess="x"), "did you mean access?"),
         (lambda: job.wait("1s"), "pass a number of seconds"),
-        (lambda: job.exec("cat", input=5), "give bytes or a string"),
-        (job.exec, "pass each word of the command as a separate string"),
+        (lambda: job.exec("cat", input=5), "pass bytes or a string"),
+        (job.exec, 'pass each word of the command as a separate string, as in exec("ls", "-l")'),
         (
             lambda: job.exec(["ls"]),
-            "pass each word of the command as a separate string",
+            'pass each word of the command as a separate string, as in exec("ls", "-l")',
         ),
         (lambda: swarm.deploy("shop.yaml", timout=None), "did you mean timeout?"),
         (lambda: swarm.plan("shop.yaml", without=None), "deploy(FILE)"),
@@ -191,8 +191,8 @@ def test_mistakes_are_errors_of_our_classes_with_a_next_step(swarm: Swarm) -> No
         (lambda: next(job.logs(tail=-1)), "tail=0"),
         (job.scale, "help(Workload.scale) lists its arguments"),
         (lambda: swarm.apply("shop.yaml"), "pass the result of Swarm.plan"),
-        (lambda: swarm.run(["echo", None]), "give a string, or a list of words"),
-        (lambda: swarm.plan("shop.yaml", prune="no"), "give True or False"),
+        (lambda: swarm.run(["echo", None]), "pass a string, or a list of words"),
+        (lambda: swarm.plan("shop.yaml", prune="no"), "pass True or False"),
         (lambda: swarm.plan("shop.yaml", environment=["A=1"]), "pass a dict of strings"),
     ):
         with pytest.raises(UsageError) as refused:
@@ -219,7 +219,7 @@ def test_a_line_of_access_serves_commands_too_and_is_never_shown(
     (tmp_path / "access").write_text(access + "\n")
     for variables in ({"STRATOSWARM_ACCESS": access}, {"STRATOSWARM_ACCESS_FILE": str(tmp_path / "access")}):
         assert robot.run("nodes", "ls", "-o", "name", **variables).stdout == b"pi\n"
-    for text, fault in ((access[:-9], b"has no whole line"), ("", b"is empty")):
+    for text, fault in ((access[:-9], b"does not contain a complete access string"), ("", b"is empty")):
         refused = robot.run("ps", STRATOSWARM_ACCESS=text)
         assert (refused.returncode, fault in refused.stderr) == (2, True)
     assert access[20:60].encode() not in robot.run("logs", access, STRATOSWARM_ACCESS=access).stderr
