@@ -55,7 +55,7 @@ def test_an_app_starts_as_it_was_and_its_data_goes_only_when_asked(world: World)
         True,
         ["db", "new", "web"],
     )
-    assert "the data is kept in db/data" in world.stratoswarm("rm", "git").stderr
+    assert "the data is kept in git/db/data" in world.stratoswarm("rm", "git").stderr
     assert listed(world, "--all") == []
     assert "was removed" in world.stratoswarm("start", "git").stderr
     assert "no scheduled backup" in world.stratoswarm("deploy", str(moved)).stderr
