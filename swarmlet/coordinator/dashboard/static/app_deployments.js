@@ -2,7 +2,7 @@
 // The deployments of an app: who changed what, how it went, and rolling back.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask } from "./wire.js";
-import { cell, Failure, few, Loading, Moment, State, Sure, Table, useMay, useTask } from "./parts.js";
+import { cell, exactTime, Failure, few, Loading, Moment, shortImage, State, Sure, Table, useMay, useTask } from "./parts.js";
 import { ownName } from "./apps.js";
 import { Icon } from "./icon.js";
 import { Rollout } from "./rollout.js";
@@ -31,12 +31,9 @@ function wayBack(app, parts, at) {
   };
 }
 
-/** @param {Version} version */
-const imageOf = (version) => version.image?.split("/").pop()?.split("@")[0];
-
 /** @param {Part} part */
 function changesOf({ workload, version }) {
-  const image = imageOf(version);
+  const image = shortImage(version.image);
   const changes = version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? `created${image ? ` from ${image}` : ""}` : image;
   return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version}</span> ${changes}</p>
     ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
@@ -75,19 +72,16 @@ export function Deployments({ app }) {
     const way = wayBack(app, parts, at);
     if (own.some(({ version }) => version.failure) || !way.targets.length) return null;
     if (way.lost.length) return html`<span class="quiet" title="That version of ${few(way.lost.map(ownName), 3)} is no longer kept">too old</span>`;
-    return html`<button type="button" aria-label="Roll back to ${timeOf(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
+    return html`<button type="button" aria-label="Roll back to ${exactTime(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
   };
   const latest = deployments[0]?.parts.map(({ workload, version }) => ({ workload_id: workload.workload_id, name: workload.name, version: version.version }));
   return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} isPast />`}</div>
     <h2>History</h2>
     <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
-      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${imageOf(version)})` : ""}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
+      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${shortImage(version.image)})` : ""}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
       <${Failure} why=${task.failure} /></div>
     <${Table} name="Deployments" columns=${["When", "Status", "Who", "What changed", "Action"]}>
       ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>
         ${cell("Status", resultOf(one.parts, one === current))}${cell("Who", one.parts[0].version.by || "–")}${cell("", one.parts.map(changesOf), "text")}
         <td class="actions">${mayChange && action(one)}</td></tr>`)}<//>`;
 }
-
-/** @param {number} ms */
-const timeOf = (ms) => new Date(ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });

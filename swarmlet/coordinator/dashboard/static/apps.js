@@ -2,7 +2,7 @@
 // The list of apps, stopped ones too, with problems first.
 import { html } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
-import { counted, Empty, Failure, few, inOrder, Loading, look, State, Tabs, useMay, useSome } from "./parts.js";
+import { counted, Empty, Failure, few, inOrder, Loading, look, shortImage, State, Tabs, useMay, useSome } from "./parts.js";
 import { Icon } from "./icon.js";
 import { Find, found } from "./search.js";
 import { Links, stateOf } from "./work.js";
@@ -79,7 +79,7 @@ export function AppRows({ list, most = SHOWN }) {
 function Row({ app }) {
   const [first] = app.workloads;
   const nodes = nodesOf(app.workloads);
-  const what = app.workloads.length > 1 ? counted(app.workloads.length, "service") : first.spec.image?.split("/").pop()?.split("@")[0] || "command";
+  const what = app.workloads.length > 1 ? counted(app.workloads.length, "service") : shortImage(first.spec.image) || "command";
   const reachable = app.workloads.find((one) => one.running && one.links?.some(({ url }) => url.startsWith("http")));
   return html`<li><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
     <div><a href=${pageOf(app)}><strong>${app.name}</strong></a>

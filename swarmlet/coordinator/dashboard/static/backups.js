@@ -1,7 +1,7 @@
 // The backups in lent folders, and the restore of one of those or of an uploaded file.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
-import { cell, Failure, few, Loading, Moment, size, Table, useAnswer, useChange, useSome } from "./parts.js";
+import { cell, exactTime, Failure, few, Loading, Moment, size, Table, useAnswer, useChange, useSome } from "./parts.js";
 import { NoFolder, placesOf, useTakers, useTransfers } from "./transfers.js";
 
 const SHOWN = 100;
@@ -81,7 +81,7 @@ function Upload({ choose }) {
     <${Failure} why=${state.failure} />`;
 }
 
-export const timeOf = (backup) => new Date(backup.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+export const timeOf = (backup) => exactTime(backup.made_ms);
 
 const nodesOf = (volumes) => [...new Set(volumes.map((one) => one.node))];
 

@@ -315,3 +315,9 @@ export function Facts({ of }) {
   const known = of.filter(([, value]) => value !== null && value !== undefined && value !== "");
   return html`<dl class="panel facts">${known.map(([name, value]) => html`<div key=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 }
+
+/** Returns the name and tag of an image, without its registry and digest. @param {string | null} [image] */
+export const shortImage = (image) => image?.split("/").pop()?.split("@")[0];
+
+/** Returns a date and time to the second, in the reader's language. @param {number} ms */
+export const exactTime = (ms) => new Date(ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });

@@ -1,6 +1,6 @@
 // The recovery of a lost device: what would be restored and lost, and then the restore itself.
 import { html, useEffect, useState } from "./vendor/preact.js";
-import { cell, Failure, Loading, Moment, Table, useChange } from "./parts.js";
+import { cell, exactTime, Failure, Loading, Moment, Table, useChange } from "./parts.js";
 import { Transfer, useTakers, useTransfers } from "./transfers.js";
 
 const STATES = { planned: "will be restored", skipped: "skipped", recovered: "restored", failed: "failed" };
@@ -26,7 +26,7 @@ export function Recovery({ path: [node = ""] }) {
     <div aria-live="polite">${job ? html`<ul class="rows"><${Transfer} of=${job} again=${again} /></ul>` : !failure && html`<${Loading} />`}</div>
     ${job?.recovery.length > 0 && html`<${Table} name="Apps of ${node}" columns=${["App", "State", "Restore to", "Backup", "Note"]}>
       ${job.recovery.map((one) => html`<tr key=${one.app}><th scope="row"><a href="#/apps/${encodeURIComponent(one.app)}">${one.app}</a></th>${cell("State", STATES[one.state])}${cell("Restore to", one.to || "-")}
-        ${cell("Backup", one.made_ms ? html`${new Date(one.made_ms).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" })}, <${Moment} ms=${one.made_ms} />` : "-")}
+        ${cell("Backup", one.made_ms ? html`${exactTime(one.made_ms)}, <${Moment} ms=${one.made_ms} />` : "-")}
         ${cell("Note", one.notes.join("; ") || "-", "text")}</tr>`)}<//>`}
     ${job?.code && html`<button type="button" onClick=${() => begin({ dry_run: true })}>Try again</button>`}
     ${job?.recovery.some((one) => one.state === "recovered") && html`<p>If ${node} is gone for good, remove it on <a href="#/nodes/${encodeURIComponent(node)}">its page</a>.</p>`}

@@ -1,9 +1,9 @@
 // The versions of a workload: which ones its replicas run, and the last ones with a way back.
 import { html, useEffect, useState } from "./vendor/preact.js";
-import { cell, Failure, few, Moment, Sure, Table, useAnswer, useChange } from "./parts.js";
+import { cell, Failure, few, Moment, shortImage, Sure, Table, useAnswer, useChange } from "./parts.js";
 
 const NAMED = 40;
-const imageOf = (version) => version?.image?.split("/").pop().split("@")[0];
+const imageOf = (version) => shortImage(version?.image);
 
 export function Versions({ of: one, mayChange }) {
   const path = `/v1/workloads/${one.workload_id}`;

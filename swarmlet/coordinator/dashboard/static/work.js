@@ -2,7 +2,7 @@
 import { html } from "./vendor/preact.js";
 import { isRelayed } from "./wire.js";
 import { Icon } from "./icon.js";
-import { inOrder, State, withLocalTimes } from "./parts.js";
+import { inOrder, shortImage, State, withLocalTimes } from "./parts.js";
 
 const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
 
@@ -53,5 +53,5 @@ export const App = ({ of: one, isWhole }) => html`<div class="app">
   <a href="#/workloads/${one.workload_id}"><strong>${isWhole ? wholeName(one) : one.name.split("/").pop()}</strong></a>
   <span><${WorkState} of=${one} /> ${replicasOf(one)}</span>
   <span class="quiet clipped">${one.state === "scheduled" ? /next run in \S+ \S+/.exec(withLocalTimes(one.reason))?.[0]
-    : one.spec.image?.split("/").pop().split("@")[0]}</span>
+    : shortImage(one.spec.image)}</span>
   <span class="tools"><${Links} of=${one} most=${1} /></span></div>`;
