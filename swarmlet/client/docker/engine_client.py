@@ -1,4 +1,4 @@
-"""Owns the ``docker`` package, which reaches an engine by its socket, or by its named pipe on Windows."""
+"""Owns the ``docker`` package, which reads contexts, and reaches an engine by its socket or named pipe."""
 
 from __future__ import annotations
 
@@ -10,6 +10,19 @@ from typing import IO, cast
 from swarmlet.model.engine_http import is_refusal, message_of
 from swarmlet.model.engines import NEWEST_API, api_text
 from swarmlet.system.engine_connection import RefusalError
+
+
+def context_address(name: str) -> str:
+    """Return the engine's address in a Docker context; nothing if the context is missing or damaged.
+
+    Docker's folder must have a ``config.json``: without one, the package searches the current directory.
+    """
+    from docker.context import ContextAPI  # noqa: PLC0415 - takes a tenth of a second
+
+    with contextlib.suppress(Exception):  # which the package raises for a damaged file
+        if (context := ContextAPI.get_context(name)) and isinstance(context.Host, str):
+            return context.Host
+    return ""
 
 
 @contextlib.contextmanager

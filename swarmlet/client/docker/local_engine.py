@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from swarmlet.client.docker.engine_client import download
+from swarmlet.client.docker.engine_client import context_address, download
 from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import usual_sockets
@@ -81,9 +81,12 @@ def _engine_of_docker() -> tuple[str, str]:
     context = os.environ.get("DOCKER_CONTEXT") or _text_at(folder / "config.json", "currentContext")
     if context in {"", "default"}:
         return "", ""
-    # The docker package finds no context where there is no config.json, and would slow down each deploy.
-    stored = folder / "contexts/meta" / sha256_hex(os.fsencode(context)) / "meta.json"
-    if address := _text_at(stored, "Endpoints", "docker", "Host"):
+    if os.access(folder / "config.json", os.F_OK):
+        address = context_address(context)
+    else:  # as after  docker context create  alone
+        stored = folder / "contexts/meta" / sha256_hex(os.fsencode(context)) / "meta.json"
+        address = _text_at(stored, "Endpoints", "docker", "Host")
+    if address:
         return f"Docker's context {context}", address
     raise usage_error(f"Docker has no context {context} in {folder}", "docker context ls")
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import json
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -18,7 +20,8 @@ def test_the_engine_is_the_one_that_docker_would_use(tmp_path: Path, monkeypatch
     for name, host in {"desktop": "unix:///desktop.sock", "far": "ssh://far"}.items():
         folder = tmp_path / "contexts/meta" / hashlib.sha256(name.encode()).hexdigest()
         folder.mkdir(parents=True)
-        (folder / "meta.json").write_text(json.dumps({"Name": name, "Endpoints": {"docker": {"Host": host}}}))
+        stored = {"Name": name, "Metadata": {}, "Endpoints": {"docker": {"Host": host}}}
+        (folder / "meta.json").write_text(json.dumps(stored))
     (tmp_path / "config.json").write_text('{"currentContext": "desktop"}')
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     monkeypatch.delenv("DOCKER_HOST", raising=False)
@@ -34,6 +37,24 @@ def test_the_engine_is_the_one_that_docker_would_use(tmp_path: Path, monkeypatch
     monkeypatch.setenv("DOCKER_HOST", "unix:///rootless.sock")
     assert engine_socket() == "/rootless.sock"
     assert engine_socket("/chosen.sock") == "/chosen.sock"
+
+
+@pytest.mark.core
+@pytest.mark.skipif(shutil.which("docker") is None, reason="there is no Docker client")
+def test_a_context_that_docker_has_made_is_found_before_and_after_its_first_use(tmp_path, monkeypatch):
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    for name in ("DOCKER_HOST", "DOCKER_CONTEXT"):
+        monkeypatch.delenv(name, raising=False)
+    path = f"{tmp_path}/own.sock"
+    subprocess.run(["docker", "context", "create", "own", "--docker", f"host=unix://{path}"], check=True)
+    monkeypatch.setenv("DOCKER_CONTEXT", "own")
+    assert engine_socket() == path
+    monkeypatch.delenv("DOCKER_CONTEXT")
+    subprocess.run(["docker", "context", "use", "own"], check=True)
+    assert engine_socket() == path
+    next(tmp_path.glob("contexts/meta/*/meta.json")).write_text("{")
+    with pytest.raises(UsageError, match="no context own"):
+        engine_socket()
 
 
 def test_a_user_gets_their_own_podman_when_roots_is_closed(tmp_path, monkeypatch):
