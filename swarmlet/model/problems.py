@@ -52,6 +52,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         dismissed_ms: The time of that.
         cause: ``detail`` as data, for the problems of workloads.
         recoverable: The names of those nodes that are down with data of applications.
+        note: What a problem of the kind ``note`` is about, as one word such as ``receiver``.
     """
 
     problem_id: str
@@ -68,6 +69,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     dismissed_ms: int | None = None
     cause: Cause = NO_CAUSE
     recoverable: tuple[str, ...] = ()
+    note: str = ""
 
 
 class ProblemList(View, frozen=True, kw_only=True):

@@ -117,6 +117,7 @@ def _view(
         dismissed_ms=dismissal.at_ms if dismissal else None,
         cause=main.cause,
         recoverable=tuple(one.node.name for one in with_data if one.node),
+        note=main.note,
     )
 
 

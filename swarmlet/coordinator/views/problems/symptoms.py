@@ -33,6 +33,7 @@ class Symptom(NamedTuple):
         cause: ``detail`` as data.
         old_key: The key under which ``75a9d9a9`` stored its dismissal, if that was another.
         has_data: Whether its node is down with data of applications, which ``detail`` names.
+        note: The first part of the key of its note.
     """
 
     key: str
@@ -47,6 +48,7 @@ class Symptom(NamedTuple):
     cause: Cause = NO_CAUSE
     old_key: str = ""
     has_data: bool = False
+    note: str = ""
 
     @property
     def subject(self) -> str:
@@ -79,4 +81,5 @@ def of_node(node: NodeRow) -> Iterator[Symptom]:
 def of_note(note: Note) -> Symptom:
     """Return a note of the cluster as a symptom."""
     key = f"note:{sha256_hex(note.key.encode())[:16]}"
-    return Symptom(key, note.kind, key, note.detail, note.step.strip(), summary=note.summary)
+    word = note.key.partition(":")[0] if note.kind is ProblemKind.NOTE else ""
+    return Symptom(key, note.kind, key, note.detail, note.step.strip(), summary=note.summary, note=word)
