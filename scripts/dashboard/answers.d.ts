@@ -1,12 +1,13 @@
 // The fields of the API's answers that the dashboard's typed modules use. swarmlet/model/ defines them.
-type Refused = { code: string; what: string; unchanged?: string; next?: string };
+type Refused = { code: string; what: string; unchanged?: string; next?: string; fields?: Record<string, string> };
 type Task = { busy?: string; failure?: Refused; run: (busy: string, act: () => Promise<unknown>) => Promise<void> };
 type FieldEvent = Event & { target: HTMLInputElement };
 
 type Me = { name: string; role: string; exec: boolean; scope?: string };
 type Cluster = { name: string; version: string; local_nodes?: string[] };
 type Cause = { kind?: string };
-type Problem = { workloads: { workload_id: string }[] };
+type Problem = { kind: string; note?: string; nodes: object[]; workloads: { workload_id: string; name: string }[] };
+type WorkEvent = { sequence: number; at_ms: number; what: string };
 
 type BackupPolicy = { schedule: string; timezone?: string; folder?: string; node?: string; keep?: number };
 type Spec = {
@@ -15,7 +16,7 @@ type Spec = {
   ports?: { port?: number; publish?: number }[]; domains?: { name: string; path?: string }[]; update?: { healthy_for_s: number };
 };
 type Replica = {
-  node: string; state: string; since_ms: number; reason: string; restarts: number; stop: boolean; version: number;
+  replica: number; node: string; state: string; since_ms: number; reason: string; restarts: number; stop: boolean; version: number;
   healthy: boolean | null; cause?: Cause;
 };
 type Update = {

@@ -393,7 +393,7 @@ def test_somebody_with_a_label_is_offered_only_what_is_open(world: World, browse
         expect(page.get_by_text("No apps yet")).to_be_visible()
         expect(menu(page)).to_have_text(["Overview", "Apps", "Nodes"])
         page = tab.open("nodes/pi")
-        expect(page.get_by_text("room=lab")).to_be_visible()
+        expect(page.get_by_text("room=lab", exact=True)).to_be_visible()
         expect(page.get_by_role("button", name="Cordon", exact=True)).to_have_count(0)
         tab.open("workloads/talker")
         expect(page.get_by_text("there is no workload talker")).to_be_visible()
@@ -434,7 +434,7 @@ def test_who_refused_a_workload_and_what_was_refused_is_told(tab: Tab) -> None:
     button(page, "Start")
     refused = page.get_by_role("alert")
     expect(refused).to_contain_text("talker")
-    expect(refused).to_contain_text("next:")
+    expect(refused.get_by_role("link")).to_have_text("Go to talker")
     tab.errors.clear()  # the browser tells of each answer that is a refusal
 
 

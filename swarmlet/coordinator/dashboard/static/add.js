@@ -1,4 +1,4 @@
-// Adds a device: asks what it is, shows the one line to paste there, and waits until it has joined.
+// Adds a node: asks what the device is, shows the one line to paste there, and waits until it has joined.
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, invites, useTopic } from "./wire.js";
 import { Command, Copy, Failure, OnlyHere, State, useCluster } from "./parts.js";
@@ -43,7 +43,7 @@ export function Add() {
   }, [wished]);
   const command = ["stratoswarm cluster create-join-token --output", form, "--expires", `${life / 3600}h`, "--uses", uses,
     wish.allow.length ? `--allow ${wish.allow}` : ""].join(" ").trim();
-  return html`<h1>Add a device</h1>
+  return html`<h1>Add a node</h1>
     ${waiting > 0 && html`<p class="panel"><a href="#/waiting">${waiting === 1 ? "1 device is waiting for approval" : `${waiting} devices are waiting for approval`}</a></p>`}
     <div class="columns"><div>
       ${!invites() ? html`<h2>Create a join command</h2><p>Join tokens are created on the command line, so that their keys stay private. Run this on the coordinator's machine:</p>
@@ -61,9 +61,9 @@ export function Add() {
       <label>Valid for <select value=${life} onChange=${(event) => setLife(Number(event.target.value))}>
         ${LIVES.map(([title, seconds]) => html`<option value=${seconds}>${title}</option>`)}</select></label>
       <label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
-        Allow containers on these devices</label>
+        Allow containers on these nodes</label>
       <label><input type="checkbox" checked=${shell} onChange=${(event) => setShell(event.target.checked)} />
-        Allow shells in apps on these devices</label>
+        Allow shells in apps on these nodes</label>
     </form></div></div>
     <p class="quiet">Cannot paste a command on the device? <a href="#/waiting">Approve it with a pairing code</a> instead.</p>`;
 }

@@ -5,7 +5,7 @@ import { useTopic } from "./wire.js";
 import { counted, Failure, few, lazy, Loading, look, Moment, State, Tabs, useMay, useTask } from "./parts.js";
 import { AppActions } from "./app_actions.js";
 import { Overview } from "./app_overview.js";
-import { appState, nodesOf, ownName, pageOf } from "./apps.js";
+import { appState, FailedUpdate, nodesOf, ownName, pageOf } from "./apps.js";
 import { Icon } from "./icon.js";
 import { Logs } from "./logs.js";
 import { Problems } from "./problems.js";
@@ -51,7 +51,7 @@ export function AppPage({ path: [key, word = ""], query }) {
   const changed = Math.max(...app.workloads.map((one) => one.update?.since_ms || one.created_ms));
   return html`<${Crumbs} />
     <div class="app-head"><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
-      <div><div class="tools"><h1>${app.name}</h1><${State} of=${appState(app)} /></div>
+      <div><div class="tools"><h1>${app.name}</h1><${State} of=${appState(app)} /><${FailedUpdate} app=${app} problems=${problems} /></div>
         <p class="quiet">${counted(app.workloads.length, "service")}${nodes.length > 0 && ` on ${few(nodes, 4)}`} · updated <${Moment} ms=${changed} /></p>
         <div class="tools links">${app.workloads.map((one) => html`<${Links} key=${one.workload_id} of=${one} />`)}</div></div>
       ${may("operator") && html`<${AppActions} app=${app} removal=${removal} />`}</div>

@@ -4,6 +4,7 @@ import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask } from "./wire.js";
 import { cell, exactTime, Failure, few, Loading, Moment, shortImage, State, Sure, Table, useMay, useTask } from "./parts.js";
 import { ownName } from "./apps.js";
+import { recordedMs, spoken, useEvents } from "./durations.js";
 import { Icon } from "./icon.js";
 import { Rollout } from "./rollout.js";
 
@@ -23,7 +24,9 @@ function deploymentsOf(parts) {
  * @param {App} app @param {Part[]} parts @param {number} at
  */
 function wayBack(app, parts, at) {
-  const changed = app.workloads.filter((one) => one.update && one.created_ms <= at && !["stopped", "stopping"].includes(one.state));
+  /** @param {Workload} one */
+  const isYounger = (one) => parts.some(({ workload, version }) => workload === one && version.version === 1 && (version.at_ms || 0) > at);
+  const changed = app.workloads.filter((one) => one.update && !isYounger(one) && !["stopped", "stopping"].includes(one.state));
   const found = changed.map((one) => parts.find(({ workload, version }) => workload === one && (version.at_ms || 0) <= at && !version.failed_ms));
   return {
     targets: found.filter((part) => part !== undefined).filter(({ version }) => !version.is_current),
@@ -39,6 +42,13 @@ function changesOf({ workload, version }) {
     ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
 }
 
+/** Returns the time until the first service failed or the last one was through, if that is known. @param {Part[]} parts @param {Record<string, WorkEvent[]>} events */
+function tookMs(parts, events) {
+  const failed = parts.filter(({ version }) => version.failed_ms);
+  const times = (failed.length ? failed : parts).map(({ workload, version }) => recordedMs(version, events[workload.workload_id]));
+  return times.every((ms) => ms !== null) ? (failed.length ? Math.min : Math.max)(...times) : null;
+}
+
 /** @param {Part[]} parts @param {boolean} isCurrent */
 function resultOf(parts, isCurrent) {
   if (parts.some(({ version }) => version.failure)) return html`<${State} of="failed" />`;
@@ -52,7 +62,9 @@ export function Deployments({ app }) {
   const [{ lists, failure }, setSeen] = useState(/** @type {{ lists?: Record<string, Version[]>, failure?: Refused }} */ ({}));
   const [asked, setAsked] = useState(0);
   const task = useTask();
-  const mayChange = useMay()("operator");
+  const may = useMay();
+  const mayChange = may("operator");
+  const events = useEvents(may("viewer", true) ? app.workloads.map((one) => one.workload_id) : []);
   useEffect(() => {
     let isHere = true;
     Promise.all(app.workloads.map(async ({ workload_id: id }) => [id, (await ask("GET", `/v1/workloads/${id}/versions`)).items])).then(
@@ -61,7 +73,7 @@ export function Deployments({ app }) {
   }, [app.workloads.map((one) => `${one.workload_id} ${one.version} ${one.update?.phase} ${one.update?.failed}`).join()]);
   if (!lists) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   const parts = app.workloads.flatMap((workload) => (lists[workload.workload_id] || []).map((version) => ({ workload, version })));
-  const deployments = deploymentsOf(parts);
+  const deployments = deploymentsOf(parts).map((one) => ({ ...one, ms: tookMs(one.parts, events) }));
   const current = deployments.find((one) => one.parts.some(({ version }) => version.is_current));
   const { targets } = wayBack(app, parts, asked);
   const rollBack = () => task.run("Rolling back ...", async () => {
@@ -75,13 +87,14 @@ export function Deployments({ app }) {
     return html`<button type="button" aria-label="Roll back to ${exactTime(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
   };
   const latest = deployments[0]?.parts.map(({ workload, version }) => ({ workload_id: workload.workload_id, name: workload.name, version: version.version }));
-  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} isPast />`}</div>
+  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} tookMs=${deployments[0].ms} isPast />`}</div>
     <h2>History</h2>
     <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
       text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${shortImage(version.image)})` : ""}`), 6)} again. Volumes, secrets and the saved file are not rolled back." />`}
       <${Failure} why=${task.failure} /></div>
-    <${Table} name="Deployments" columns=${["When", "Status", "Who", "What changed", "Action"]}>
+    <${Table} name="Deployments" columns=${["When", "Status", "Duration", "Who", "What changed", "Action"]}>
       ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>
-        ${cell("Status", resultOf(one.parts, one === current))}${cell("Who", one.parts[0].version.by || "–")}${cell("", one.parts.map(changesOf), "text")}
+        ${cell("Status", resultOf(one.parts, one === current))}${cell("Duration", one.ms === null ? "–" : spoken(one.ms))}
+        ${cell("Who", one.parts[0].version.by || "–")}${cell("", one.parts.map(changesOf), "text")}
         <td class="actions">${mayChange && action(one)}</td></tr>`)}<//>`;
 }

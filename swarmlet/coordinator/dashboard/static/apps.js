@@ -5,11 +5,10 @@ import { useTopic } from "./wire.js";
 import { counted, Empty, Failure, few, inOrder, Loading, look, shortImage, State, Tabs, useMay, useSome } from "./parts.js";
 import { Icon } from "./icon.js";
 import { Find, found } from "./search.js";
-import { Links, stateOf } from "./work.js";
+import { Links, OVER, stateOf } from "./work.js";
 
 const SHOWN = 50;
 const TONES = ["bad", "warn", "busy", "good", "calm"];
-const OVER = ["succeeded", "failed", "stopped", "lost"];
 
 /** @param {{ key: string }} app */
 export const pageOf = (app, tab = "") => `#/apps/${encodeURIComponent(app.key)}${tab && `/${tab}`}`;
@@ -40,6 +39,13 @@ export function useApps() {
   return { apps, failure };
 }
 
+/** Marks an app whose last update failed, even if that problem was dismissed. @param {{ app: App, problems: Problem[] }} props */
+export function FailedUpdate({ app, problems }) {
+  const failed = problems.filter(({ kind }) => kind === "update-failed").flatMap(({ workloads }) => workloads.map((one) => one.workload_id));
+  return app.workloads.some((one) => failed.includes(one.workload_id))
+    && html`<a class="mark warn" href=${pageOf(app, "deployments")}><${Icon} name="triangle-alert" />last update failed</a>`;
+}
+
 /** Shown in place of apps if the coordinator does not list them. @param {{ why: Refused }} props */
 export const NoApps = ({ why }) => (why.code === "SWL-608"
   ? html`<p class="panel">App pages need a coordinator of version 0.4.0 or later. Until you update it, use the <a href="#/workloads">list of workloads</a>.</p>`
@@ -57,6 +63,7 @@ export const DeployButton = () => html`<a class="button primary" href="#/run/fil
 /** @param {{ query: Record<string, string> }} props */
 export function Apps({ query }) {
   const { apps, failure } = useApps();
+  const problems = [...(useTopic("problems").rows?.values() || [])];
   if (!apps && !failure) return html`<${Loading} />`;
   /** @param {App} app */
   const describe = (app) => `${app.name} state:${appState(app)} ${nodesOf(app.workloads).map((name) => `node:${name}`).join(" ")}
@@ -66,23 +73,23 @@ export function Apps({ query }) {
     ${failure ? html`<${NoApps} why=${failure} />`
     : !apps?.length ? html`<${Empty} icon="boxes" title="No apps yet">Paste a Compose file or a docker run command to deploy your first app.<//>`
     : html`<div class="tools filters"><${Find} value=${query.find} example="shop nginx down" /></div>
-      ${list.length ? html`<${AppRows} list=${list} />` : html`<p class="quiet">No app matches your search</p>`}`}`;
+      ${list.length ? html`<${AppRows} list=${list} problems=${problems} />` : html`<p class="quiet">No app matches your search</p>`}`}`;
 }
 
-/** @param {{ list: App[], most?: number }} props */
-export function AppRows({ list, most = SHOWN }) {
+/** @param {{ list: App[], problems: Problem[], most?: number }} props */
+export function AppRows({ list, problems, most = SHOWN }) {
   const [shown, more] = useSome(list, most);
-  return html`<ul class="rows apps" aria-label="Apps">${shown.map((/** @type {App} */ app) => html`<${Row} key=${app.key} app=${app} />`)}</ul>${more}`;
+  return html`<ul class="rows apps" aria-label="Apps">${shown.map((/** @type {App} */ app) => html`<${Row} key=${app.key} app=${app} problems=${problems} />`)}</ul>${more}`;
 }
 
-/** @param {{ app: App }} props */
-function Row({ app }) {
+/** @param {{ app: App, problems: Problem[] }} props */
+function Row({ app, problems }) {
   const [first] = app.workloads;
   const nodes = nodesOf(app.workloads);
   const what = app.workloads.length > 1 ? counted(app.workloads.length, "service") : shortImage(first.spec.image) || "command";
   const reachable = app.workloads.find((one) => one.running && one.links?.some(({ url }) => url.startsWith("http")));
   return html`<li><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
-    <div><a href=${pageOf(app)}><strong>${app.name}</strong></a>
+    <div><a href=${pageOf(app)}><strong>${app.name}</strong></a> <${FailedUpdate} app=${app} problems=${problems} />
       <p class="quiet clipped" title=${app.reason}>${app.reason || `${what}${nodes.length ? ` on ${few(nodes, 3)}` : ""}`}</p></div>
     <${State} of=${appState(app)} />
     <span class="tools">${reachable && html`<${Links} of=${reachable} most=${1} />`}</span></li>`;

@@ -1,4 +1,4 @@
-// Who decides for the cluster, how many of them may fail, and the updates of devices.
+// Who decides for the cluster, how many of them may fail, and the updates of nodes.
 import { html } from "./vendor/preact.js";
 import { ago, cell, Command, Failure, inOrder, Loading, State, Table, Tabs, useAnswer, useClock, useMay } from "./parts.js";
 import { Updates } from "./updates.js";

@@ -1,4 +1,4 @@
-// Makes one change to each of many devices or apps.
+// Makes one change to each of many nodes or apps.
 import { html, useRef, useState } from "./vendor/preact.js";
 import { ask } from "./wire.js";
 import { counted, few } from "./parts.js";

@@ -1,4 +1,4 @@
-// What happened to devices and apps, newest first; who changed what; and who is told of problems.
+// What happened to nodes and apps, newest first; who changed what; and who is told of problems.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
 import { Failure, lazy, Loading, Moment, stateName, Tabs, useAnswer, useMay, useSome } from "./parts.js";
@@ -12,7 +12,7 @@ const WORDS = {
   deployed: ["was deployed", "busy"], updated: ["is up to date", "good"], "update-failed": ["could not be updated", "bad"],
   restarted: ["restarted", "warn"], failed: ["failed", "bad"], stopped: ["was stopped", "calm"],
 };
-// Devices tell each other of a new one, as the coordinator has done.
+// Nodes tell each other of a new one, as the coordinator has done.
 const isNews = (one) => one.source !== "gossip" || one.what !== "joined";
 const Notifications = lazy(() => import("./notifications.js"), "Notifications");
 
@@ -78,7 +78,7 @@ function AuditLog({ query }) {
     ${seen.next && html`<p><button type="button" onClick=${more}>Show older</button></p>`}`;
 }
 
-/** What happened to one device or workload, and who changed it. */
+/** What happened to one node or workload, and who changed it. */
 export function History({ id }) {
   const events = [...(useTopic("events", id).rows?.values() || [])].filter((one) => isNews(one) && !["deployed", "stopped"].includes(one.what));
   const [changes, , again] = useAnswer(`/v1/audit?about=${id}&limit=${PAGE / 4}`);

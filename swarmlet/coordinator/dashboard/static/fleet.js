@@ -3,7 +3,7 @@ import { html } from "./vendor/preact.js";
 import { useIsLive, useTopic } from "./wire.js";
 import { Bar, counted, Failure, Loading, look, mood, percent, size, useCluster, useMay } from "./parts.js";
 import { AppRows, appState, DeployButton, NoApps, useApps } from "./apps.js";
-import { Devices, MOST_CARDS } from "./devices.js";
+import { MOST_CARDS, NodeList } from "./nodes.js";
 import { RecentEvents } from "./events.js";
 import { Icon } from "./icon.js";
 import { Problems } from "./problems.js";
@@ -34,7 +34,7 @@ export function Nodes({ query }) {
   const { failure, isKnown, nodes, work, problems } = useFleet(query);
   if (failure) return html`<h1>Nodes</h1><${Failure} why=${failure} />`;
   if (!isKnown) return html`<${Loading} />`;
-  return html`<${Devices} nodes=${nodes} work=${work} problems=${problems} query=${query} isPage />
+  return html`<${NodeList} nodes=${nodes} work=${work} problems=${problems} query=${query} isPage />
     <${JoinRequests} />`;
 }
 
@@ -57,14 +57,14 @@ export function Fleet({ query }) {
       ${may("operator") && html`<${DeployButton} />`}</div>
     <div><${Failure} why=${noProblems} /><${JoinRequests} /><${Problems} list=${problems} /></div>
     <div>${nodes.size > 0 && html`<${Totals} apps=${apps || []} nodes=${[...nodes.values()]} work=${work} />`}</div>
-    <div>${isEmpty && html`<${FirstSteps} hasDevices=${nodes.size > 0} />`}</div>
+    <div>${isEmpty && html`<${FirstSteps} hasNodes=${nodes.size > 0} />`}</div>
     <div class="columns">
       ${!isEmpty && html`<section aria-labelledby="apps" class="wider">
         <div class="heading"><h2 id="apps">Apps <span class="quiet">${apps?.length}</span></h2><a href="#/workloads">Services and tasks</a></div>
-        ${noApps ? html`<${NoApps} why=${noApps} />` : apps.length ? html`<${AppRows} list=${apps} most=${SHOWN_APPS} />`
+        ${noApps ? html`<${NoApps} why=${noApps} />` : apps.length ? html`<${AppRows} list=${apps} problems=${problems} most=${SHOWN_APPS} />`
     : html`<p class="panel quiet">Only tasks are running</p>`}
         ${isLeft && events}</section>`}
-      ${nodes.size > 0 && html`<${Devices} nodes=${nodes} work=${work} problems=${problems} query=${query}>${!isLeft && events}<//>`}
+      ${nodes.size > 0 && html`<${NodeList} nodes=${nodes} work=${work} problems=${problems} query=${query}>${!isLeft && events}<//>`}
     </div>`;
 }
 
@@ -88,13 +88,13 @@ function Totals({ apps, nodes, work }) {
   ] : tile("box", "Replicas", running, `of ${wanted} running`, 1000 * running / wanted)}</ul>`;
 }
 
-function FirstSteps({ hasDevices }) {
+function FirstSteps({ hasNodes }) {
   const may = useMay();
   const step = (href, icon, title, text, isNext) => html`<li><a class="card ${isNext ? "next-step" : ""}" href=${href}>
     <span class="badge good"><${Icon} name=${icon} /></span><strong>${title}</strong><span class="quiet">${text}</span></a></li>`;
   if (!may("operator")) return html`<p class="quiet">No apps yet</p>`;
   return html`<h2>Get started</h2><ul class="cards first-steps">
-    ${may("admin") && step("#/add", "server", "Add a device", "A server, a laptop or a Raspberry Pi joins with one command", !hasDevices)}
-    ${step("#/run", "rocket", "Run an app", "A container image, a Compose file or a command", hasDevices)}
+    ${may("admin") && step("#/add", "server", "Add a node", "A server, a laptop or a Raspberry Pi joins with one command", !hasNodes)}
+    ${step("#/run", "rocket", "Run an app", "A container image, a Compose file or a command", hasNodes)}
     ${may("admin") && step("#/people", "users", "Add a user", "A colleague, a phone or a wall display")}</ul>`;
 }

@@ -2,10 +2,13 @@
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { load } from "./library.js";
 
-const HEIGHT = 150;
+const HEIGHT = 210;
+const FEWEST_POINTS = 5;
 const COLOURS = 12;
 // The distances of the value axis's lines. Each is a whole percent of a CPU, so that no label is rounded.
 const STEPS = Array.from({ length: 13 }, (_, power) => [10, 20, 50].map((step) => step * 10 ** power)).flat();
+// Those of the time axis, in seconds; its labels show whole minutes.
+const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 5760].map((minutes) => 60 * minutes);
 /** Each time span with the history that it is a part of, and its length in seconds. */
 export const SPANS = { "1 hour": ["hour", 3600], "1 day": ["week", 86400], "7 days": ["week", 604800] };
 
@@ -30,7 +33,7 @@ export function Graph({ title, from, step, series, format, least }) {
   const [plot, setPlot] = useState(null);
   const { length } = series[0].values;
   const firstKnown = Math.min(...series.map(({ values }) => values.findIndex((value) => value !== null)).filter((at) => at >= 0));
-  const skipped = Math.max(0, Math.min(firstKnown, length - Math.ceil(length / 12)));
+  const skipped = Math.max(0, Math.min(firstKnown, length - FEWEST_POINTS));
   const data = [series[0].values.map((_, at) => (from + at * step) / 1000), ...series.map(({ values }) => values)].map((row) => row.slice(skipped));
   const isSingle = series.length === 1;
   useEffect(() => {
@@ -46,11 +49,12 @@ export function Graph({ title, from, step, series, format, least }) {
       made = new Plot({
         width: width(), height: HEIGHT, padding: [8, 28, 0, 0], legend: { show: false }, cursor: { y: false },
         series: [{}, ...series.map((_, at) => ({
-          stroke: () => colour(isSingle ? "--accent" : `--part${at % COLOURS}`), width: 2, fill: isSingle ? () => colour("--good-soft") : undefined,
+          stroke: () => colour(isSingle ? "--accent" : `--part${at % COLOURS}`), width: 2,
+          fill: () => (isSingle ? colour("--good-soft") : `${colour(`--part${at % COLOURS}`)}1a`),
           points: { show: false, filter: loners },
         }))],
-        axes: [{ ...axis, size: 28, space: 80, values: times }, { ...axis, size: 62, incrs: STEPS, values: (_, ticks) => ticks.map(format) }],
-        scales: { x: { range: ({ data: [at] }) => [at[0], at.at(-1)] }, y: { range: (_, low, high) => [Math.min(0, low), Math.max(high, least)] } },
+        axes: [{ ...axis, size: 28, space: 80, incrs: TIME_STEPS, values: times }, { ...axis, size: 62, incrs: STEPS, values: (_, ticks) => ticks.map(format) }],
+        scales: { x: { range: ({ data: [at] }) => [at[0], at.at(-1)] }, y: { range: (_, low, high) => [Math.min(0, low), Math.max(1.1 * high, least)] } },
       }, data, place.current);
       setPlot(made);
       window.addEventListener("resize", resize);

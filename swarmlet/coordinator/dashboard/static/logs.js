@@ -1,12 +1,13 @@
 // The output of all replicas together, as it comes.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
 import { askText, Refusal, watch } from "./wire.js";
-import { Failure, saveAs } from "./parts.js";
+import { Failure, saveAs, useTask } from "./parts.js";
 import { Icon } from "./icon.js";
 import { setQuery } from "./search.js";
 
 const KEPT = 5000; // lines that the page remembers
 const SHOWN = 1000; // and draws
+const LAST = 100; // of a version, until the user asks for more
 const HUES = 8;
 const MOST_SOURCES = 32; // a page may watch 48 topics
 const CLOCK = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
@@ -72,7 +73,7 @@ function useLines(sources, replica) {
 }
 
 /**
- * Each source is a workload with its `id` and `replicas`. Its lines begin with its `name` if it has one, and with `devices`
+ * Each source is a workload with its `id` and `replicas`. Its lines begin with its `name` if it has one, and with `nodes`
  * with the node of their replica. `chosen` is the name of the only source to show.
  */
 export function Logs({ name, sources: every, chosen = "", isTall }) {
@@ -90,8 +91,8 @@ export function Logs({ name, sources: every, chosen = "", isTall }) {
   const places = new Map(every.map(({ id }, at) => [id, at]));
   const width = Math.max(...sources.map((one) => (one.name?.length ?? -2) + (one.replicas > 1 ? 2 : 0)));
   const senderOf = ({ id, from }) => {
-    const { name: service, replicas, devices } = every[places.get(id)] || {};
-    const replica = (devices && devices.get(from)) || (from < 0 ? "" : String(from));
+    const { name: service, replicas, nodes } = every[places.get(id)] || {};
+    const replica = (nodes && nodes.get(from)) || (from < 0 ? "" : String(from));
     return service ? `${service}${replicas > 1 && replica ? `.${replica}` : ""}` : replica;
   };
   // New lines push the others up, unless somebody went up to read.
@@ -116,18 +117,27 @@ export function Logs({ name, sources: every, chosen = "", isTall }) {
     </div>`;
 }
 
-/** The last lines of the version that failed, as `logs --previous` has them; with `isCurrent` that version is still deployed. */
-export function FailedOutput({ id, version, isCurrent }) {
+/** The logs of the version that failed, as `logs --previous` has them; with `isCurrent`, those of the deployed version, or of its `replica`. */
+export function VersionLogs({ id, version, isCurrent, replica }) {
   const [{ text, failure }, setSeen] = useState({});
+  const [isFull, setFull] = useState(false);
+  const download = useTask();
   const place = useRef(null);
+  const path = `/v1/workloads/${id}/logs?previous=${!isCurrent}${replica === undefined ? "" : `&replica=${replica}`}`;
   useEffect(() => {
-    askText(`/v1/workloads/${id}/logs?tail=100${isCurrent ? "" : "&previous=true"}`).then(
-      (all) => setSeen({ text: all.replace(CODES, "") }), (why) => setSeen({ failure: why }));
-  }, []);
-  useLayoutEffect(() => { place.current.scrollTop = place.current.scrollHeight; }, [text]);
-  return html`<h3>Logs of version ${version}</h3>
-    <div class="logs" ref=${place} tabindex="0" role="log" aria-label="Logs of version ${version}">
-      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>`;
+    let isHere = true;
+    askText(`${path}&tail=${isFull ? KEPT : LAST}`).then(
+      (all) => isHere && setSeen({ text: all.replace(CODES, "") }), (why) => isHere && setSeen({ failure: why }));
+    return () => { isHere = false; };
+  }, [path, isFull]);
+  useLayoutEffect(() => { place.current.scrollTop = isFull ? 0 : place.current.scrollHeight; }, [text, isFull]);
+  const save = () => download.run("Downloading ...", async () => saveAs(`version-${version}.log`, new Blob([await askText(path)], { type: "text/plain" })));
+  return html`<div class="heading log-head"><h3>Logs of version ${version}${text?.split("\n").length > KEPT && `, last ${KEPT} lines`}</h3>
+      <div class="tools"><button type="button" aria-pressed=${isFull} onClick=${() => setFull(!isFull)}>Full log</button>
+        <button type="button" disabled=${!text} onClick=${save}><${Icon} name="download" />Download</button></div></div>
+    <div class="logs ${isFull ? "full" : ""}" ref=${place} tabindex="0" role="log" aria-label="Logs of version ${version}">
+      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>
+    <${Failure} why=${download.failure} />`;
 }
 
 /** A line never changes: a thousand others may come, and it is not drawn again. */

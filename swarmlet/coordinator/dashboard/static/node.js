@@ -1,4 +1,4 @@
-// One device: how it is and why, what it measured, what runs there, and what can be done with it.
+// One node: how it is and why, what it measured, what runs there, and what can be done with it.
 import { html, useState } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
 import {
@@ -9,16 +9,13 @@ import { History } from "./events.js";
 import { Graph, SpanChoice, SPANS } from "./graph.js";
 import { Icon } from "./icon.js";
 import { Selection } from "./selection.js";
-import { App } from "./work.js";
+import { App, OVER } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
 const GRAPHS = [
   ["cpu_permille", "CPU", percent, 100], ["memory_permille", "Memory", percent, 100], ["temperature_c", "Temperature", degrees, 10],
   ["disk_free", "Free disk", size, 100], ["network", "Network", (value) => (value === null ? "–" : `${size(value)}/s`), 100],
 ];
-
-// States of replicas that run no more.
-const OVER = ["succeeded", "failed", "stopped", "lost"];
 
 export function Node({ path: [ref] }) {
   const { rows, failure } = useTopic("node", ref);
@@ -70,7 +67,7 @@ function Actions({ node, isAdmin }) {
       ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Remove ...</button>`}
     </div>
     ${asking && html`<${Sure} yes="Remove ${node.name}"
-      text="${node.name} will be disconnected, and its workloads will move to other nodes. To join again, the device needs a new token."
+      text="${node.name} will be disconnected, and its workloads will move to other nodes. To join again, it needs a new token."
       act=${remove} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }

@@ -1,6 +1,7 @@
 // Small parts that all pages share.
 import { createContext, html, useContext, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, now, useLink, useTopic } from "./wire.js";
+import { wayOfError } from "./advice.js";
 import { Icon } from "./icon.js";
 import { line } from "./shell.js";
 
@@ -90,13 +91,19 @@ export function Advice({ text }) {
   return html`<div class="next">next: ${text.trim().replace(/: (?=stratoswarm |swarmlet )/g, ":  ").split(/ {2,}/).map(part)}</div>`;
 }
 
+/** Returns a way of `advice.js` if the user may open its page. */
+export const allowed = (way, may) => (way?.role && !may(way.role, true) ? undefined : way);
+
 /** What was refused: what, what stayed as it was, and what to do; a form has fields where a command has options. */
 export function Failure({ why }) {
+  const may = useMay();
   if (!why) return null;
+  const way = allowed(wayOfError(why), may);
   const what = (why.what || String(why)).replace(/^the coordinator cannot take this request: | \(--[\w-]+\)/g, "");
   return html`<div class="failure" role="alert"><strong>${what}</strong>
     ${why.unchanged && html`<p>${why.unchanged}</p>`}
-    ${why.next && html`<${Advice} text=${why.next.replace(/^--([\w-]+) (\S+|'.*')$/, "use the $1 $2")} />`}</div>`;
+    ${way ? html`<p class="tools">${way.text}${way.href !== location.hash && html`<a class="button" href=${way.href}>${way.label}</a>`}</p>`
+    : why.next && html`<${Advice} text=${why.next.replace(/^--([\w-]+) (\S+|'.*')$/, "use the $1 $2")} />`}</div>`;
 }
 
 /** Returns what makes a change and gives its answer, and why the last one was refused. Two clicks make one change. */

@@ -70,7 +70,7 @@ function useCredential(change) {
     const hint = answer.dashboard
       ? answer.dashboard_is_private && "The browser will warn about the certificate unless it trusts the proxy's own certificate authority."
       : answer.pin && "The browser will warn about the cluster's self-signed certificate: choose Advanced, then Proceed.";
-    setMade({ title: `Open this link on the other device to sign in as ${name}. It works once, within an hour:`, addresses: answer.dashboard ? [] : addresses, text: link(answer), qr, hint });
+    setMade({ title: `Open this link in the other browser to sign in as ${name}. It works once, within an hour:`, addresses: answer.dashboard ? [] : addresses, text: link(answer), qr, hint });
   };
   return [give, made && html`<div class="panel steps" role="status"><p>${made.title}</p>
     ${made.qr && html`<img class="code" src=${made.qr} alt="The address as a QR code" />`}<${Command} text=${made.text} />

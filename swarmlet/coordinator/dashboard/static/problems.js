@@ -1,12 +1,14 @@
 // Problems, one row for each cause and the worst first; those that were put away are folded.
 import { html, useState } from "./vendor/preact.js";
+import { wayOfProblem } from "./advice.js";
 import { Icon } from "./icon.js";
-import { Advice, ago, Failure, inOrder, useChange, useClock, useMay, userOf, useSome } from "./parts.js";
+import { Advice, ago, allowed, Failure, inOrder, useChange, useClock, useMay, userOf, useSome } from "./parts.js";
 
 const SHOWN = 10;
 const NAMED = 6;
 // The kinds that happened at one moment; all others last.
 const EVENTS = ["update-failed", "work-failed"];
+const RECOVER = "bring the node back online (see its page); if it will not come back, click Recover";
 
 /** With `isOwn` they stand on the page of their workload, and need not lead there. */
 export function Problems({ list, isOwn }) {
@@ -33,6 +35,9 @@ function Problem({ of: one, at, isOwn }) {
   const sole = nodes.length === 0 && workloads.length === 1;
   const target = sole ? `#/workloads/${workloads[0].workload_id}` : nodes.length === 1 && `#/nodes/${nodes[0].node_uid}`;
   const leads = target && !(sole && isOwn);
+  const way = allowed(wayOfProblem(one), may);
+  const recoverable = (may("admin") && one.recoverable) || [];
+  const advice = recoverable.length ? RECOVER : !way && one.next_step;
   const age = one.since_ms && (EVENTS.includes(one.kind) ? `${ago(one.since_ms, at)} ago` : `for ${ago(one.since_ms, at)}`);
   return html`<li class="problem ${isOpen ? "" : "folded"}">
     <span class=${who ? "calm" : one.is_critical ? "bad" : "warn"} role="img" aria-label=${one.is_critical ? "critical" : "warning"}>
@@ -43,13 +48,13 @@ function Problem({ of: one, at, isOwn }) {
         ${one.detail && html`<p>${one.detail}</p>`}
         ${!sole && workloads.length > 0 && html`<${Affected} list=${workloads} />`}
         ${who ? html`<p class="quiet">${userOf(who)} dismissed it ${ago(one.dismissed_ms, at)} ago</p>`
-    : !sole && one.next_step && html`<${Advice} text=${one.next_step} />`}</div>
+    : advice && html`<${Advice} text=${advice} />`}</div>
       <${Failure} why=${failure} /></div>
     <button type="button" class="unfold" aria-expanded=${isOpen} aria-label="Details: ${one.summary}" onClick=${() => setOpen(!isOpen)}>
       ${isOpen ? "▴" : "▾"}</button>
     <div class="tools rest">
-      ${sole && !isOwn && html`<a class="button" href=${target}>${one.kind === "work-waits" ? "Why" : "Logs"}</a>`}
-      ${may("admin") && one.recoverable?.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
+      ${way && !(sole && isOwn) && way.href !== location.hash && html`<a class="button" href=${way.href}>${way.label}</a>`}
+      ${recoverable.slice(0, NAMED).map((name) => html`<a key=${name} class="button" href="#/recover/${name}">Recover ${name} ...</a>`)}
       ${nodes.length > 1 && html`<a class="button" href="#/nodes?find=problem:${one.problem_id}">Show nodes</a>`}
       ${may("operator", true) && html`<button type="button" onClick=${toggle}
         aria-label="${who ? "Show again" : "Dismiss"}: ${one.summary}">${who ? "Show again" : "Dismiss"}</button>`}</div></li>`;

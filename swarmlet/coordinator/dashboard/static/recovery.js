@@ -1,4 +1,4 @@
-// The recovery of a lost device: what would be restored and lost, and then the restore itself.
+// The recovery of a lost node: what would be restored and lost, and then the restore itself.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { cell, exactTime, Failure, Loading, Moment, Table, useChange } from "./parts.js";
 import { Transfer, useTakers, useTransfers } from "./transfers.js";

@@ -1,10 +1,11 @@
 // @ts-check
-// Follows a deployment: the steps of each service, and the logs of one that fails.
+// Follows a deployment: the steps of each service, its logs, and the time that it takes.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask, useIsLive } from "./wire.js";
 import { Advice, size, State, useClock, withLocalTimes } from "./parts.js";
+import { spoken, useStopwatch } from "./durations.js";
 import { Icon } from "./icon.js";
-import { FailedOutput } from "./logs.js";
+import { VersionLogs } from "./logs.js";
 import { progressOf, STEPS } from "./steps.js";
 import { Links } from "./work.js";
 
@@ -38,9 +39,10 @@ function useWorkloads(ids) {
 
 /**
  * `isPast` is for a deployment that was not followed from its start: what fails now may have worked then.
- * @param {{ name: string, changes: Pick<Change, "workload_id" | "name" | "version">[], isPast?: boolean, children?: unknown }} props
+ * `tookMs` is its recorded duration.
+ * @param {{ name: string, changes: Pick<Change, "workload_id" | "name" | "version">[], isPast?: boolean, tookMs?: number | null, children?: unknown }} props
  */
-export function Rollout({ name, changes, isPast, children }) {
+export function Rollout({ name, changes, isPast, tookMs = null, children }) {
   const workloads = useWorkloads(changes.map((one) => one.workload_id));
   const nowMs = useClock(1000);
   const isLive = useIsLive();
@@ -59,12 +61,20 @@ export function Rollout({ name, changes, isPast, children }) {
     : has("busy") ? [`Deploying ${name} ...`, "starting", "in progress"]
     : has("waiting") ? [`The deployment of ${name} is waiting`, "pending", "waiting"]
     : has("replaced") ? [`Deployment of ${name}`, "idle", "replaced"] : [`Deployed ${name}`, "succeeded", "done"];
-  return html`<div class="heading"><div class="tools"><h2 aria-live="polite">${title}</h2><${State} of=${state} words=${words} /></div>${children}</div>
-    <ul class="rows rollout" aria-label="Steps">${rows.map((row) => html`<${Service} key=${row.change.workload_id} ...${row} />`)}</ul>`;
+  const isRunning = !has("failed") && (has("busy") || has("waiting"));
+  const watchedMs = useStopwatch(rows.every(({ one }) => one) ? isRunning : null, isLive && !document.hidden);
+  const ms = isPast ? tookMs : watchedMs;
+  const time = ms !== null && (words === "done" ? `took ${spoken(ms)}` : isPast ? wasRejected && `after ${spoken(ms)}` : isRunning && spoken(ms));
+  const showsLogs = isPast && rows.length === 1;
+  return html`<div class="heading"><div class="tools"><h2 aria-live="polite">${title}</h2><${State} of=${state} words=${words} />
+      ${time && html`<span class="quiet" role="timer"><${Icon} name="clock" /> ${time}</span>`}</div>${children}</div>
+    <ul class="rows rollout" aria-label="Steps">${rows.map((row) => html`<${Service} key=${row.change.workload_id} ...${row} showsLogs=${showsLogs} />`)}</ul>`;
 }
 
-/** @param {{ change: Change, one?: Workload, progress: import("./steps.js").Progress }} props */
-function Service({ change, one, progress }) {
+/** @param {{ change: Change, one?: Workload, progress: import("./steps.js").Progress, showsLogs?: boolean }} props */
+function Service({ change, one, progress, showsLogs }) {
+  const [isOpen, setOpen] = useState(Boolean(showsLogs));
+  const replica = !progress.logs && one?.assignments.find(({ version, state, stop }) => version === change.version && !stop && ["running", "succeeded"].includes(state));
   const steps = STEPS.map((title, at) => {
     const result = progress.result === "replaced" || at > progress.step ? "replaced" : at < progress.step ? "done" : progress.result;
     const [tone, icon] = LOOKS[result];
@@ -73,9 +83,12 @@ function Service({ change, one, progress }) {
   return html`<li><div class="heading"><span><a href="#/workloads/${change.workload_id}"><strong>${change.name}</strong></a>${" "}
       <span class="quiet">version ${change.version}</span></span><ol class="stepper">${steps}</ol></div>
     <div class="tools"><p class=${progress.result === "failed" ? "bad" : "quiet"}>${withLocalTimes(progress.text)}</p>
-      ${one && progress.result === "done" && html`<${Links} of=${one} most=${1} />`}</div>
+      <span class="tools">${replica && html`<button type="button" class="open" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+          <${Icon} name="scroll-text" />${isOpen ? "Hide" : "Show"} logs</button>`}
+        ${one && progress.result === "done" && html`<${Links} of=${one} most=${1} />`}</span></div>
+    <div>${replica && isOpen && html`<${VersionLogs} key=${progress.text} id=${change.workload_id} version=${change.version} replica=${replica.replica} isCurrent />`}</div>
     ${one?.remedy && progress.result === "waiting" && html`<${Advice} text=${one.remedy} />`}
-    ${progress.logs && html`<${FailedOutput} key=${progress.text} id=${change.workload_id} version=${change.version} isCurrent=${progress.logs === "current"} />`}</li>`;
+    ${progress.logs && html`<${VersionLogs} key=${progress.text} id=${change.workload_id} version=${change.version} isCurrent=${progress.logs === "current"} />`}</li>`;
 }
 
 /** The images that nodes are pulling before a deployment changes anything. @param {{ name: string, text: string, arriving?: Arriving[] }} props */

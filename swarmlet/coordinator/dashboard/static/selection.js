@@ -1,4 +1,4 @@
-// Changes one device or all that are ticked: their labels, and whether they get work.
+// Changes one node or all that are ticked: their labels, and whether they get work.
 import { html } from "./vendor/preact.js";
 import { counted, Failure } from "./parts.js";
 import { useEach } from "./each.js";
@@ -9,7 +9,7 @@ function labelsOf(text) {
   return pairs.includes(null) ? null : Object.fromEntries(pairs.map(([, key, value]) => [key, value ?? null]));
 }
 
-/** The labels of some devices; with `isMany`, whether they get work too. */
+/** The labels of some nodes; with `isMany`, whether they get work too. */
 export function Selection({ nodes, isMany }) {
   const [each, status, failure, refuse] = useEach(nodes, "node", (node) => `/v1/nodes/${node.node_uid}`);
   const label = async (event) => {

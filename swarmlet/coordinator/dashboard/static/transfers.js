@@ -52,7 +52,7 @@ export const placesOf = (folders) => [...folders].sort((a, b) => /backup/.test(b
 
 export const NoFolder = () => html`<p>No node shares a folder for backups. To share one, run <code>swarmlet share /mnt/disk/backups</code> on a node.</p>`;
 
-/** Returns the names of the devices that take work, once they are known. */
+/** Returns the names of the nodes that take work, once they are known. */
 export function useTakers(fits = () => true) {
   const { rows } = useTopic("node-states");
   const takes = (node) => node.state === "ready" && node.availability === "active" && fits(node);

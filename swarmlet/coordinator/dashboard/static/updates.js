@@ -1,10 +1,10 @@
-// Gives the devices the cluster's agent, by waves.
+// Gives the nodes the cluster's agent, by waves.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { cell, Command, counted, Failure, inOrder, Loading, State, Table, useAnswer, useChange, useMay, useSome } from "./parts.js";
 
 const PATH = "/v1/agents/update";
 const BUSY_MS = 2000;
-// How far a device is, the most urgent first; each with the state whose look it has.
+// How far a node is, the most urgent first; each with the state whose look it has.
 const PROGRESS = {
   failed: ["failed", "failed"], cannot: ["cannot be updated", "ailing"], restarting: ["restarting", "starting"], downloading: ["downloading", "starting"],
   ready: ["downloaded, waiting its turn", "scheduled"], queued: ["queued", "scheduled"], away: ["offline", "left"], updated: ["updated", "succeeded"],
@@ -39,7 +39,7 @@ export function Updates() {
     ${update.state !== "none" && html`<div class="heading"><h2>The update to ${update.version} ${STATES[update.state] || update.state}</h2>
         ${isAdmin && html`<div class="tools">${["halted", "stopped"].includes(update.state) && html`<button type="button" onClick=${act("/retry")}>Try again</button>`}
           ${(isBusy || update.state === "halted") && html`<button type="button" class="danger" onClick=${act("/stop")}>Stop update</button>`}</div>`}</div>
-      ${update.reason && html`<p>${update.reason}</p>`}<${Devices} of=${update} name="The update" />`}
+      ${update.reason && html`<p>${update.reason}</p>`}<${Nodes} of=${update} name="The update" />`}
     ${isAdmin && !isBusy && html`<h2>Update nodes</h2><form class="panel steps" onSubmit=${check} onInput=${() => setPlan(null)}>
       <p>Nodes get the coordinator's agent version, a few at a time. If a node does not reconnect, it rolls back, and the update halts.</p>
       <div class="tools"><label>Only nodes with label <input name="where" placeholder="all, or city=berlin" autocapitalize="none" /></label>
@@ -47,12 +47,12 @@ export function Updates() {
       <div class="tools"><button class=${due ? "" : "primary"}>Check</button>
         ${due > 0 && html`<button type="button" class="primary" onClick=${act("", plan.request)}>Update ${counted(due, "node")} to ${plan.version}</button>`}</div></form>`}
     <${Failure} why=${refusal} />
-    ${plan && html`<h2>${due ? "Planned updates" : "No node would be updated"}</h2><${Devices} of=${plan} name="Planned updates" />`}
+    ${plan && html`<h2>${due ? "Planned updates" : "No node would be updated"}</h2><${Nodes} of=${plan} name="Planned updates" />`}
     ${isAdmin ? html`<p class="quiet">To install a new release, update the coordinators first: <${Command} text="stratoswarm cluster update --help" /></p>`
     : update.state === "none" && html`<p class="quiet">No node update has run yet</p>`}`;
 }
 
-function Devices({ of: { nodes }, name }) {
+function Nodes({ of: { nodes }, name }) {
   const rank = (one) => Object.keys(PROGRESS).indexOf(one.progress);
   const [shown, more] = useSome([...nodes].sort((a, b) => rank(a) - rank(b) || inOrder(a.name, b.name)), 50);
   return shown.length > 0 && html`<${Table} name=${name} columns=${["Node", "Version", "Status", "Reason"]}>${shown.map((one) => {

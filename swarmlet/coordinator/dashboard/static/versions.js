@@ -29,7 +29,7 @@ export function Versions({ of: one, mayChange }) {
       </tr>`)}<//>`;
 }
 
-/** One bar for the replicas that run, while they have several versions; each part unfolds to its devices. */
+/** One bar for the replicas that run, while they have several versions; each part unfolds to its nodes. */
 function Spread({ of: one, versions }) {
   const homes = new Map();
   for (const { state, version, node } of one.assignments) if (state === "running") homes.set(version, [...(homes.get(version) || []), node]);

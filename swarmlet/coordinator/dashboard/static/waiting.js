@@ -20,7 +20,7 @@ export function Waiting() {
     ${cluster.pairing && html`<p>On the device: <${Command} text="swarmlet discover-and-join" /></p>`}
     ${list.length === 0 ? html`<p class="quiet">No devices are waiting</p>` : isAdmin && html`<p>Approve a device only if it shows the same code.</p>
       <p><label><input type="checkbox" checked=${containers} onChange=${(event) => setContainers(event.target.checked)} />
-        Allow containers on these devices</label></p>`}
+        Allow containers on these nodes</label></p>`}
     <ul class="plain">${list.map((one) => html`<li key=${one.pairing_id} class="panel">
       <p class="big" aria-label=${[...one.code].join(" ")}>${one.code}</p>
       <p><strong>${one.name}</strong> ${one.node_class}, ${one.hardware}, ${one.seen}

@@ -26,9 +26,9 @@ const HIDDEN_MS = 5 * 60 * 1000;
 /** What the coordinator refused, in its own words. */
 export class Refusal extends Error {
   /** @param {Partial<Refused>} told */
-  constructor({ code, what, unchanged, next }) {
+  constructor({ code, what, unchanged, next, fields }) {
     super(what);
-    Object.assign(this, { code, what, unchanged, next });
+    Object.assign(this, { code, what, unchanged, next, fields });
   }
 }
 

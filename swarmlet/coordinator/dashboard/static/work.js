@@ -6,6 +6,9 @@ import { inOrder, shortImage, State, withLocalTimes } from "./parts.js";
 
 const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
 
+/** The states of replicas that no longer run. */
+export const OVER = ["succeeded", "failed", "stopped", "lost"];
+
 /** Returns the mode of a workload, also of one that names none. */
 export const modeOf = ({ spec }) => spec.mode || (spec.restart === "always" ? "service" : "batch");
 

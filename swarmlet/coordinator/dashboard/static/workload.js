@@ -9,19 +9,18 @@ import { Usage } from "./app_overview.js";
 import { asked } from "./asked.js";
 import { History } from "./events.js";
 import { Icon } from "./icon.js";
-import { FailedOutput, Logs } from "./logs.js";
+import { Logs, VersionLogs } from "./logs.js";
 import { Problems } from "./problems.js";
 import { useUsage } from "./usage.js";
 import { Versions } from "./versions.js";
 import { Why } from "./why.js";
-import { Links, modeOf, WorkState } from "./work.js";
+import { Links, modeOf, OVER, WorkState } from "./work.js";
 
 const SHOWN = 50;
 const PHASES = {
   canary: "testing on a few replicas first", rolling: "replacing replicas", reverting: "rolling back to the last good version", paused: "paused",
 };
 const FINISHED = ["succeeded", "failed", "stopped"];
-const OVER = [...FINISHED, "lost"];
 // Modes whose number of replicas nobody chooses.
 const FIXED = ["daemon", "singleton", "cron"];
 
@@ -38,7 +37,7 @@ export function Workload({ path: [ref] }) {
   const isExplained = one.state === "scheduled" || problems.some(({ detail, kind }) => detail.includes(one.reason) || kind === "nodes-down");
   const waits = one.state === "pending";
   const why = html`<h2>${waits ? "Why it is pending" : "Placement"}</h2><${Why} placement=${one.placement} note=${one.placement_note} />`;
-  const devices = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
+  const nodes = one.spec.mode === "daemon" && new Map([...one.assignments].reverse().map((place) => [place.replica, place.node]));
   const isOver = FINISHED.includes(one.state);
   const hasFailed = one.update?.failed && problems.some(({ kind, dismissed_by: who }) => kind === "update-failed" && !who);
   // Each part that comes and goes has an element of its own: Preact may lose the order of loose ones.
@@ -54,9 +53,9 @@ export function Workload({ path: [ref] }) {
       ${one.update && one.update.phase !== "settled" && html`<${Update} of=${one} isOperator=${isOperator} />`}</div>
     <div>${isOperator && html`<${isOver ? Again : Actions} of=${one} />`}</div>
     <div>${waits && why}</div>
-    <div>${hasFailed && html`<h2>Failed update</h2><${FailedOutput} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
+    <div>${hasFailed && html`<h2>Failed update</h2><${VersionLogs} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
     <div>${one.assignments.length > 0 && html`<h2>Logs</h2>
-      <div><${Logs} key=${one.workload_id} name=${one.name} sources=${[{ id: one.workload_id, replicas: one.wanted, devices }]} /></div>
+      <div><${Logs} key=${one.workload_id} name=${one.name} sources=${[{ id: one.workload_id, replicas: one.wanted, nodes }]} /></div>
       <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} hasShell=${isOperator} /></div>`}</div>
     <div>${modeOf(one) !== "batch" && html`<${Usage} of=${[one]} />`}</div>
     <div><${Versions} of=${one} mayChange=${isOperator && !isOver} /></div>
@@ -73,7 +72,7 @@ function summary(one) {
   return `${one.running} of ${one.wanted} replicas running${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
 }
 
-/** Returns the state of a replica for people: its device and its health check count only while it runs. */
+/** Returns the state of a replica for people: its node and its health check count only while it runs. */
 function stateOf(place) {
   if (OVER.includes(place.state)) return place.state;
   if (place.node_state === "down") return "down";
@@ -153,7 +152,7 @@ const memoryOf = ({ memory_mb: used, memory_limit_mb: most }) => [used, most].fi
 
 /** Replicas that are not well come first, and those that were stopped are folded. */
 function Replicas({ id, list, at, hasShell }) {
-  const usage = useUsage(list.filter((place) => place.state === "running").length <= SHOWN && id); // each of their devices is asked
+  const usage = useUsage(list.filter((place) => place.state === "running").length <= SHOWN && id); // each of their nodes is asked
   const used = (place) => (place.state === "running" && usage.get(place.assignment_id)) || {};
   const rank = (place) => (OVER.includes(place.state) ? 2 : stateOf(place) === "running" ? 1 : 0);
   const [isWhole, setWhole] = useState(false);

@@ -29,8 +29,8 @@ VENDORED = {
 }
 #: The modules from before `make lint` checked JavaScript. All others begin with `// @ts-check`.
 UNTYPED = """
-add asked backups carriers coordinators credentials deploy devices each events fleet graph library logs main
-node notifications parts people problems recovery run search selection shell storage terminal transfers
+add asked backups carriers coordinators credentials deploy each events fleet graph library logs main
+node nodes notifications parts people problems recovery run search selection shell storage terminal transfers
 updates versions waiting why wire work workload workloads
 """
 #: What came with Safari 16 or later, and breaks a page without it.

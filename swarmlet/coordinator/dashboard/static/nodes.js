@@ -1,4 +1,4 @@
-// Every device of the first page: as cards, as the cells of a map, or as a table.
+// Every node of the first page: as cards, as the cells of a map, or as a table.
 import { Component, html, useEffect, useState } from "./vendor/preact.js";
 import { ask, now } from "./wire.js";
 import { Bar, cell, degrees, Empty, inOrder, look, mood, percent, size, State, stateName, Table, useMay, useSome, versionOf } from "./parts.js";
@@ -7,7 +7,7 @@ import { Icon } from "./icon.js";
 import { Find, found, setQuery } from "./search.js";
 import { Selection } from "./selection.js";
 
-/** So many devices have room for a card each; more are cells of a map. */
+/** So many nodes have room for a card each; more are cells of a map. */
 export const MOST_CARDS = 60;
 // So many cards ask for their last hour.
 const MOST_LINES = 24;
@@ -15,7 +15,7 @@ const SHOWN_LINES = 100;
 const HOUR_MS = 3600000;
 const GROUPS = { class: (node) => node.node_class, state: (node) => stateName(mood(node)), version: (node) => node.version };
 
-export function Devices({ nodes: rows, work, problems, query, isPage, children }) {
+export function NodeList({ nodes: rows, work, problems, query, isPage, children }) {
   const may = useMay();
   const nodes = [...rows.values()].sort((a, b) => inOrder(a.name, b.name));
   const isMap = nodes.length > MOST_CARDS;
@@ -31,10 +31,10 @@ export function Devices({ nodes: rows, work, problems, query, isPage, children }
     if (!groups.has(name)) groups.set(name, []);
     groups.get(name).push(node);
   }
-  return html`<section aria-labelledby="devices" class=${query.table ? "whole" : ""}>
-    <div class="heading"><${isPage ? "h1" : "h2"} id="devices">Nodes <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span><//>
-      ${may("admin") && html`<a class="button ${isPage ? "primary" : ""}" href="#/add"><${Icon} name="plus" />Add a device</a>`}</div>
-    ${nodes.length === 0 && html`<${Empty} icon="server" title="No nodes yet">Add a device to run apps on it.<//>`}
+  return html`<section aria-labelledby="nodes" class=${query.table ? "whole" : ""}>
+    <div class="heading"><${isPage ? "h1" : "h2"} id="nodes">Nodes <span class="quiet">${query.find && `${shown.length} of `}${nodes.length}</span><//>
+      ${may("admin") && html`<a class="button ${isPage ? "primary" : ""}" href="#/add"><${Icon} name="plus" />Add a node</a>`}</div>
+    ${nodes.length === 0 && html`<${Empty} icon="server" title="No nodes yet">Add a node to run apps on it.<//>`}
     <div class="tools filters" hidden=${nodes.length === 0 || !(isPage || isMap || query.find || query.table)}><${Find} value=${query.find} example="city=berlin hot" />
       <label>Group by <select value=${by} onChange=${(event) => setQuery({ by: event.target.value })}>
         <option value="">nothing</option>${Object.keys(GROUPS).map((name) => html`<option value=${name}>${name}</option>`)}
@@ -53,7 +53,7 @@ export function Devices({ nodes: rows, work, problems, query, isPage, children }
     ${children}</section>`;
 }
 
-/** Returns what gives the text in which a device is searched: its facts, ailments, work and problems. */
+/** Returns what gives the text in which a node is searched: its facts, ailments, work and problems. */
 function describer(work, problems) {
   const more = new Map();
   const add = (name, text) => more.set(name, `${more.get(name) || ""} ${text}`);
@@ -82,7 +82,7 @@ function facts(node) {
   return [node.node_class.toLowerCase(), node.temperature_c !== null && degrees(node.temperature_c), node.workloads > 0 && `${node.workloads} workload${node.workloads === 1 ? "" : "s"}`];
 }
 
-/** The processor's last hour as a thin line: asked for once, and continued with what the card is told. */
+/** The CPU load of up to an hour: asked for once, and continued with what the card is told. */
 function LoadLine({ uid, permille }) {
   const [points, setPoints] = useState([]);
   useEffect(() => {
@@ -93,10 +93,15 @@ function LoadLine({ uid, permille }) {
   if (!points.length || at - points.at(-1)[0] > 10000) points.push([at, permille]);
   while (at - points[0][0] > HOUR_MS) points.shift();
   const first = points.find(([, value]) => value !== null)?.[0] ?? at;
-  const span = Math.max(at - first, HOUR_MS / 12);
-  const path = points.map(([ms, value], n) => (value === null ? ""
-    : `${(points[n - 1]?.[1] ?? null) === null ? "M" : "L"}${(1000 * (ms - at) / span).toFixed(1)} ${-value}`)).join("");
-  return html`<svg class="load" viewBox="-1000 -1050 1000 1100" preserveAspectRatio="none" aria-hidden="true"><path d=${path} /></svg>`;
+  const span = Math.max(points.at(-1)[0] - first, 1);
+  const runs = [[]]; // of points without a gap between them
+  for (const [ms, value] of points) {
+    if (value === null) runs.push([]);
+    else runs.at(-1).push([(1000 * (ms - first) / span).toFixed(1), -value]);
+  }
+  const path = (close) => runs.filter((run) => run.length > 1).map((run) => `M${run.join("L")}${close(run)}`).join("");
+  return html`<svg class="load" viewBox="0 -1050 1000 1075" preserveAspectRatio="none" aria-hidden="true">
+    <path class="area" d=${path(([[x]]) => `V0H${x}`)} /><path d=${path(() => "")} /></svg>`;
 }
 
 class Card extends Component {
