@@ -185,12 +185,12 @@ class Placement(Fields):
         parts = parts_of(value)
         for entry in items_of(parts.get("constraints")):
             text = re.sub(r"\s*([!=]=)\s*", r"\1", text_of(entry)).removeprefix("node.")
-            for theirs, ours in (("labels.", ""), ("hostname", "name"), ("platform.arch", "arch")):
-                text = ours + text.removeprefix(theirs) if text.startswith(theirs) else text
             if text.startswith(("role", "platform.os")):
                 self._lose(entry, Difference.ROLES)
-            else:
-                self._constrain(entry, text)
+                continue
+            for theirs, ours in (("labels.", ""), ("hostname", "name"), ("platform.arch", "arch")):
+                text = ours + text.removeprefix(theirs) if text.startswith(theirs) else text
+            self._constrain(entry, text)
         for name, entry in parts.items():
             if name == "preferences":
                 self._deploy_preferences(entry)

@@ -249,7 +249,9 @@ services:
       mode: global
       endpoint_mode: vip
       labels: [a=b]
-      placement: {constraints: [node.role == manager], preferences: [{spread: node.labels.zone}]}
+      placement:
+        constraints: [node.role == manager, node.labels.role == edge]
+        preferences: [{spread: node.labels.zone}]
       resources: {limits: {memory: 128M}, reservations: {memory: 64M}}
       restart_policy: {condition: any, delay: 5s, window: 120s}
       update_config: {parallelism: 1, delay: 10s, order: start-first}
@@ -257,7 +259,7 @@ services:
 """,
     )
     proxy = asked("stack.yaml")["proxy"]
-    assert (proxy.mode, proxy.spread_by) == ("daemon", ("zone",))
+    assert (proxy.mode, proxy.spread_by, proxy.constraints) == ("daemon", ("zone",), ("role==edge",))
     warnings = [line.split()[2] for line in capsys.readouterr().err.splitlines()]
     assert warnings == [
         "services.proxy.hostname",
