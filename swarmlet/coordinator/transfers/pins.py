@@ -6,8 +6,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of, home_for
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import sources_of
@@ -19,20 +21,29 @@ from swarmlet.model.workload import WorkloadSpec
 
 
 def new_pins(
-    cluster: ClusterState, specs: Sequence[WorkloadSpec], restored: Iterable[Owner], wanted: NodeRecord | None
+    cluster: ClusterState,
+    pool: NodePool,
+    specs: Sequence[WorkloadSpec],
+    restored: Iterable[Owner],
+    wanted: NodeRecord | None,
 ) -> dict[str, NodeRecord]:
     """Return the node for each workload, by its own name, whose pin would keep it from running.
 
     A workload goes with the restored volumes that it needs. Any other one only leaves a node that is gone.
     """
     nodes: dict[str, NodeRecord | None] = {}
-    for key in {(owner.workload, owner.replica) for owner in restored}:
+    for key in sorted({(owner.workload, owner.replica) for owner in restored}):
         group = group_of(specs, key)
-        nodes |= dict.fromkeys((name for name, _ in group), wanted or home_for(cluster, group))
+        home = wanted or home_for(cluster, group) or nodes.get(key[0]) or _other_node(cluster, pool, group)
+        nodes |= dict.fromkeys((name for name, _ in group), home)
     for spec in specs:
         pinned = (node for node in cluster.nodes.values() if is_pinned_to(spec, node))
         if spec.name not in nodes and pin_of(spec) and not any(_is_there(cluster, node) for node in pinned):
-            nodes[spec.name] = wanted or _pinned_now(cluster, spec)
+            group = group_of(specs, (spec.name, 0))
+            beside = next(filter(None, (nodes.get(name) for name, _ in group)), None)
+            nodes[spec.name] = (
+                wanted or _pinned_now(cluster, spec) or beside or _other_node(cluster, pool, group)
+            )
     return {
         spec.own_name: node
         for spec in specs
@@ -44,6 +55,19 @@ def new_pins(
 def _is_there(cluster: ClusterState, node: NodeRecord) -> bool:
     """Return whether a node has connected, and is not down: a restored cluster waits for lost nodes."""
     return node.state in HEARD_OF and node.node_uid in cluster.features
+
+
+def _other_node(
+    cluster: ClusterState, pool: NodePool, group: Mapping[tuple[str, int], WorkloadSpec]
+) -> NodeRecord | None:
+    """Return a node for replicas that are pinned to one that is down, was removed, or is unknown here."""
+    specs = [*group.values()]
+    present = (node for node in cluster.nodes.values() if node.state in HEARD_OF)
+    if not any(map(pin_of, specs)) or any(is_pinned_to(spec, node) for node in present for spec in specs):
+        return None
+    free = [replace(spec, constraints=without_pins(spec.constraints)) for spec in specs]
+    node = choose_node(cluster, pool, free, [])
+    return None if isinstance(node, str) else node
 
 
 def _pinned_now(cluster: ClusterState, spec: WorkloadSpec) -> NodeRecord | None:

@@ -94,11 +94,11 @@ class Restore(NamedTuple):
         if request.only and (rows := _current_rows(cluster, specs)):  # their versions stay
             running = {row.spec.name: row.spec for row in rows}
             specs = [running.get(spec.name, spec) for spec in specs]
-            nodes = pins.new_pins(cluster, specs, owners.values(), wanted)
+            nodes = pins.new_pins(cluster, pool_of(cluster), specs, owners.values(), wanted)
             changed = stored_request(cluster, application_of(cluster, rows[0]).workloads, nodes.keys())
             deployment = replace(changed, dry_run=deployment.dry_run)
         else:
-            nodes = pins.new_pins(cluster, specs, owners.values(), wanted)
+            nodes = pins.new_pins(cluster, pool_of(cluster), specs, owners.values(), wanted)
         if wanted is None and not nodes:
             seat_for(cluster, pool_of(cluster), request.deployment.app, self.specs)
         if not nodes:
