@@ -45,11 +45,13 @@ class FileSource(enum.StrEnum):
 class KeptFile(PastedFile, frozen=True, kw_only=True, omit_defaults=True):
     """``PUT /v1/workloads/{ref}/file``: a text that was deployed; the options of ``deploy`` are not saved.
 
-    ``read_only`` says why the dashboard cannot deploy it, and what to do instead.
+    ``read_only`` says why the dashboard cannot deploy it, and what to do instead. ``partly`` says that only
+    its domains or its backup schedule were deployed, to an app that differs from it in other ways.
     """
 
     source: FileSource = FileSource.DASHBOARD
     read_only: Annotated[str, limits(max_length=1024)] = ""
+    partly: bool = False
 
 
 class FaultView(msgspec.Struct, frozen=True, gc=False):

@@ -146,6 +146,12 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.phase not in {Phase.SETTLED, Phase.PAUSED} or bool(self.leaving)
 
     @property
+    def other_versions(self) -> set[int]:
+        """The versions that the workload can get without another deployment."""
+        earlier = self.probation.previous if self.probation else None
+        return {number for number in (self.next, self.good, self.previous, earlier) if number}
+
+    @property
     def waits(self) -> bool:
         """Whether a version waits for its window, and no update runs."""
         return self.next is not None and self.phase is Phase.SETTLED

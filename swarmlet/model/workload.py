@@ -422,6 +422,28 @@ def without_start_details(spec: _Fields) -> _Fields:
     return spec
 
 
+def with_domains_of(workload: _Fields, other: WorkloadFields) -> _Fields:
+    """Return a workload with the domains of another."""
+    return msgspec.structs.replace(workload, domains=other.domains)
+
+
+def with_schedule_of(workload: _Fields, other: WorkloadFields) -> _Fields:
+    """Return a workload with the backup schedule of another; its backup command belongs to its version."""
+    own = workload.backup or BackupPolicy()
+    policy = msgspec.structs.replace(other.backup or BackupPolicy(), command=own.command)
+    if policy == own:
+        return workload
+    return msgspec.structs.replace(workload, backup=UNSET if policy == BackupPolicy() else policy)
+
+
+def with_settings_change(workload: _Fields, before: WorkloadFields, after: WorkloadFields) -> _Fields:
+    """Return a workload with the domains and the schedule that changed from ``before`` to ``after``."""
+    for merge in (with_domains_of, with_schedule_of):
+        if merge(before, after) != before:
+            workload = merge(workload, after)
+    return workload
+
+
 def host_paths(spec: WorkloadFields) -> dict[str, str]:
     """Return the paths that the folders of a workload must have on its node, by their names."""
     return {folder.name: folder.host_path for folder in spec.folders or () if folder.host_path}

@@ -40,6 +40,7 @@ from swarmlet.coordinator.store.receivers import notices, receivers
 from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.identity.store import Vault
 from swarmlet.link.network_messages import Backend, Member, NodePort, Route
 from swarmlet.mesh.removals import FILE, Removals
@@ -406,6 +407,13 @@ def test_a_saved_file_still_matches_the_workload_that_it_deployed() -> None:
         msgspec.convert(sample["spec"], WorkloadSpec),
     )
     assert (saved.source, saved.marks) == ("command", {"web": (mark_of(spec),)})
+
+
+def test_a_deployment_with_history_is_read_whole() -> None:
+    stored = (RELEASED / "deploy-history-1.bin").read_bytes()
+    command = msgspec.msgpack.decode(stored, type=Deploy)
+    assert (command.submit[0].history.previous.version, command.adjust[0].lasting) == (1, True)
+    assert msgspec.msgpack.encode(command) == stored
 
 
 def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> None:

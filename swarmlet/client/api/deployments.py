@@ -29,6 +29,14 @@ class DeploymentsRoutes(Routes):
         """Begin to copy volumes into shared folders, and to deploy after that."""
         return self._transport.change(TransferList, "POST", "/v1/deployments/copies", request)
 
+    def apply_domains(self, request: DeployRequest) -> DeploymentView:
+        """Apply only the domains of an application's workloads."""
+        return self._transport.change(DeploymentView, "POST", "/v1/deployments/domains", request)
+
+    def apply_schedule(self, request: DeployRequest) -> DeploymentView:
+        """Apply only the backup schedule of an application's workloads."""
+        return self._transport.change(DeploymentView, "POST", "/v1/deployments/schedule", request)
+
     def start(self, app: str) -> DeploymentView:
         """Start a stopped application again."""
         return self._transport.change(DeploymentView, "POST", f"/v1/applications/{part(app)}/start")

@@ -296,7 +296,10 @@ class ClusterState:
 
     def put_version(self, version: VersionRecord) -> None:
         """Store a version of a workload other than the current one."""
-        self._versions.setdefault(version.workload_id, {})[version.version] = version
+        versions = self._versions.setdefault(version.workload_id, {})
+        if versions.get(version.version) != version:
+            versions[version.version] = version
+            self._unsealed_specs.pop((version.workload_id, version.version), None)
 
     def put_workload(self, workload: WorkloadRecord) -> None:
         """Store a workload's record; it becomes dirty, unless only its reason for waiting changed."""

@@ -104,8 +104,10 @@ def changed_records(db: sqlite3.Connection, result: Result) -> ChangedRecords:
     """Return the changed records that a result lists; the caller holds the transaction."""
     node_records = (node(db, node_uid) for node_uid in result.nodes)
     workload_records = [record for item in result.workloads if (record := workload(db, item)) is not None]
-    waiting = [
-        (record.workload_id, record.rollout.next) for record in workload_records if record.rollout.next
+    reachable = [
+        (record.workload_id, number)
+        for record in workload_records
+        for number in record.rollout.other_versions
     ]
     assignment_records = (assignment(db, assignment_id) for assignment_id in result.assignments)
     return ChangedRecords(
@@ -113,7 +115,7 @@ def changed_records(db: sqlite3.Connection, result: Result) -> ChangedRecords:
         workloads=tuple(workload_records),
         assignments=tuple(record for record in assignment_records if record is not None),
         people=people(db) if result.people else None,
-        versions=tuple(item for key in waiting if (item := version(db, *key)) is not None),
+        versions=tuple(item for key in reachable if (item := version(db, *key)) is not None),
     )
 
 

@@ -10,11 +10,14 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.store import rows
 from swarmlet.coordinator.store.command import Command
+from swarmlet.coordinator.store.work_commands import History
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.workload import files_of
 
 MOST: Final = 10
+#: The format of the database from which coordinators know ``History`` and ``Adjust.lasting``.
+HISTORY_FORM: Final = 21
 #: Bytes of the largest file that the cluster keeps for an earlier version alone.
 LARGEST_FILE: Final = 1_000_000
 
@@ -40,15 +43,8 @@ def add(db: sqlite3.Connection, before: WorkloadRecord, record: VersionRecord, c
 
     A version that is replaced while its update is held up keeps the reason, without a time.
     """
-    for version, at_ms, actor, *_ in (
-        Revision.of_current(before),
-        Revision(record, command.at_ms, command.actor),
-    ):
-        env = None if version.env is None else rows.packed(version.env)
-        db.execute(
-            "INSERT OR IGNORE INTO revision VALUES (?, ?, ?, ?, ?, ?, '', NULL)",
-            (version.workload_id, version.version, rows.text(version.spec), env, at_ms, actor),
-        )
+    _insert(db, Revision.of_current(before))
+    _insert(db, Revision(record, command.at_ms, command.actor))
     if before.rollout.why and not before.rollout.through:
         db.execute(
             "UPDATE revision SET failure = ? WHERE workload_id = ? AND version = ? AND failure = ''",
@@ -57,6 +53,24 @@ def add(db: sqlite3.Connection, before: WorkloadRecord, record: VersionRecord, c
     db.execute(
         "DELETE FROM revision WHERE workload_id = ? AND version <= ? AND version <> ?",
         (record.workload_id, record.version - MOST, before.version),
+    )
+
+
+def take_over(db: sqlite3.Connection, stopped: WorkloadRecord, workload_id: str, history: History) -> None:
+    """Give a new workload the versions of a stopped one."""
+    envs = dict(history.envs)
+    for one in (*of_workload(db, stopped.workload_id), Revision.of_current(stopped)):
+        if (number := one.record.version) in envs:
+            record = VersionRecord(workload_id, number, one.record.spec, envs[number])
+            _insert(db, one._replace(record=record))
+
+
+def _insert(db: sqlite3.Connection, revision: Revision) -> None:
+    record = revision.record
+    env = None if record.env is None else rows.packed(record.env)
+    db.execute(
+        "INSERT OR IGNORE INTO revision VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        (record.workload_id, record.version, rows.text(record.spec), env, *revision[1:]),
     )
 
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.store.command import Command
 from swarmlet.model.pulls import Pulled
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec
@@ -37,6 +37,20 @@ class RetryTasks(Command, frozen=True, kw_only=True, tag="retry-tasks"):
     secrets: tuple[Secret, ...] = ()
 
 
+class History(msgspec.Struct, frozen=True):
+    """The versions that a workload takes over from the stopped one that it starts again.
+
+    Attributes:
+        workload_id: The stopped workload.
+        envs: The environment of each version, sealed for the new workload.
+        previous: The version that a rollback returns to, with today's secrets.
+    """
+
+    workload_id: str
+    envs: tuple[tuple[int, ClosedEnv | None], ...]
+    previous: VersionRecord | None = None
+
+
 class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     """One workload of a deployment: a new one, or the next version of an existing one.
 
@@ -54,6 +68,7 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     joint: bool = False
     image_check: bool = False
     port_check: bool = False
+    history: History | None = None
 
 
 class Steer(msgspec.Struct, frozen=True):
@@ -65,11 +80,15 @@ class Steer(msgspec.Struct, frozen=True):
 
 
 class Adjust(msgspec.Struct, frozen=True):
-    """A changed specification of a version, in parts that its nodes do not get."""
+    """A changed specification of a version, in parts that its nodes do not get.
+
+    With ``lasting`` the other versions get its new domains and backup schedule, so a rollback keeps them.
+    """
 
     workload_id: str
     version: int
     spec: WorkloadSpec
+    lasting: bool | msgspec.UnsetType = msgspec.UNSET
 
     @classmethod
     def of_pulled(cls, row: WorkloadRecord, pulled: Pulled | msgspec.UnsetType) -> Adjust:

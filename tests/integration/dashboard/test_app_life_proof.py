@@ -127,10 +127,10 @@ class Life:
         self.shows("Family board 1")
         self.visit("buy milk")
 
-    def schedule_backups(self) -> None:
+    def schedule_backups(self, times: str) -> None:
         page = self._tab.open("apps/board/backups")
         page.get_by_label("How often").select_option("Custom")
-        page.get_by_label("Cron schedule").fill("* * * * *")
+        page.get_by_label("Cron schedule").fill(times)
         button(page, "Save schedule")
         button(page, "Save and deploy")
         expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
@@ -159,7 +159,10 @@ class Life:
         self.shows("buy milk")
 
     def remove(self) -> None:
-        button(self._tab.open("nodes/nas"), "Remove ...")
+        button(self._tab.open("apps/board"), "Remove")
+        expect(self._page.get_by_label("Also permanently delete")).to_be_disabled()
+        self._page.get_by_role("link", name="remove the node nas").click()
+        button(self._page, "Remove ...")
         button(self._page, "Remove nas")
         self._page.get_by_role("heading", name="Nodes 1").wait_for()
         page = self._tab.open("apps/board")
@@ -180,7 +183,7 @@ def test_an_app_lives_its_whole_life_in_the_dashboard(tmp_path: Path) -> None:
         tab.open("").get_by_role("link", name="Deploy an app").click()
         life.deploy(COMPOSE, "first")
         life.add_domain()
-        life.schedule_backups()
+        life.schedule_backups("* * * * *")
         life.update("board:1", "board:2", "update")
         life.shows("Family board 2", "buy milk")
         life.update("board.py migrate", "boards.py migrate", "failed", "The deployment of board failed")
@@ -188,4 +191,6 @@ def test_an_app_lives_its_whole_life_in_the_dashboard(tmp_path: Path) -> None:
         life.roll_back()
         look(tab, "life", *(f"apps/board/{one}" for one in ("", "logs", "deployments", "domains", "backups")))
         life.recover()
+        life.schedule_backups("0 3 * * *")
+        life.shows("buy milk")
         life.remove()

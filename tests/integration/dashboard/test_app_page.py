@@ -122,11 +122,14 @@ def test_the_history_marks_the_failure_and_rolls_back_only_what_changed(world: W
     assert starts(world) == 1
 
 
-def test_a_change_says_when_the_saved_file_would_undo_a_rollback(world: World, tab: Tab) -> None:
-    page = tab.open("apps/diary/backups")
+def test_a_new_schedule_does_not_undo_a_rollback(world: World, tab: Tab) -> None:
+    page, version = tab.open("apps/diary/backups"), world.workload("web")["version"]
     button(page, "Save schedule")
-    expect(page.get_by_text("This also starts or restarts services")).to_be_visible()
-    button(page, "Cancel")
+    button(page, "Save and deploy")
+    expect(page.get_by_text("keeping the last 7 backups")).to_be_visible()
+    expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
+    assert world.workload("web")["version"] == version
+    expect(tab.open("apps/diary/file").get_by_text("The app may differ from this file")).to_be_visible()
     world.stratoswarm_ok("deploy", str(world.directory / "diary.yaml"))
 
 
@@ -175,7 +178,9 @@ def test_a_viewer_is_offered_no_change(world: World, browser: Browser) -> None:
         tabs = page.get_by_role("navigation", name="diary").get_by_role("link")
         expect(tabs).to_have_text(["Overview", "Logs", "Deployments", "Domains"])
         expect(page.get_by_role("region", name="Deployments")).to_be_visible()
-        expect(page.get_by_role("main").get_by_role("button")).to_have_count(0)
+        expect(page.get_by_role("main").get_by_role("button")).to_have_text(
+            ["Hide logs", "Full log", "Download"]
+        )
 
 
 def test_a_stopped_app_stays_listed_and_its_removal_asks_about_the_data(world: World, tab: Tab) -> None:
@@ -189,6 +194,11 @@ def test_a_stopped_app_stays_listed_and_its_removal_asks_about_the_data(world: W
     button(page, "Start")
     expect(state(page)).to_have_text("running")
     eventually(lambda: starts(world) == 3, "a start on the same data")
+    history = tab.open("apps/diary/deployments").get_by_role("region", name="Deployments")
+    history.get_by_role("row", name="web version 2 ").get_by_role("button", name="Roll back to").click()
+    button(page, "Roll back diary")
+    eventually(lambda: "web two" in str(world.workload("web")["spec"]["command"]), "the rollback")
+    assert world.workload("db")["spec"]["backup"]["keep"] == 3
     button(page, "Remove")
     page.get_by_label(re.compile(r"delete \d.* of data in 1 volume: db/data on pi")).check()
     page.get_by_role("button", name="Remove diary and delete").click()

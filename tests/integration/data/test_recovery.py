@@ -168,6 +168,11 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert node_of(world, "db") == ["mini"]
     assert swarm.recover("nas") == ()
 
+    world.stratoswarm_ok("rollback", "git/db", "--to", "1")
+    assert world.workload("db")["spec"]["constraints"] == ["name==mini"]
+    world.stratoswarm_ok("volume", "restore", "git", "--folder", "backups", "--as", "copy")
+    assert node_of(world, "copy%2Fdb") == ["mini"]
+
 
 def test_a_backup_that_waits_for_the_lost_node_gives_way_to_the_recovery(
     world: World, nas: Running, swarm: Swarm

@@ -8,6 +8,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_privilege
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
+from swarmlet.coordinator.control.workloads import versions
 from swarmlet.coordinator.state.names import has_failed, oldest_first
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
@@ -19,7 +20,7 @@ from swarmlet.model.workload import is_service
 
 
 async def start(context: Context, name: str) -> DeploymentView:
-    """Deploy the stopped workloads of an application as they were, with the same images."""
+    """Deploy the stopped workloads of an application as they were, with the same images and history."""
     cluster = context.services.cluster
     newest = {row.spec.own_name: row for row in _workloads(context, name, "start")}
     rows = [row for row in newest.values() if not row.rollout.dropped]
@@ -33,7 +34,14 @@ async def start(context: Context, name: str) -> DeploymentView:
         for row in rows
         if row.stopping or (is_service(row.spec) and has_failed(cluster, row))
     }
-    return await deploy.deploy(context, stored_request(cluster, rows, ended))
+
+    async def with_histories(plan: deploy.Plan) -> deploy.Plan:
+        started = (diff.spec for diff in plan.diffs if diff.change is Change.CREATE)
+        earlier = {plan.ids[spec.name]: newest[spec.own_name] for spec in started}
+        histories = {new: await versions.history_for(context, row, new) for new, row in earlier.items()}
+        return plan._replace(histories=histories)
+
+    return await deploy.deploy(context, stored_request(cluster, rows, ended), with_histories)
 
 
 async def remove(context: Context, name: str) -> DeploymentView:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -46,6 +46,7 @@ from swarmlet.coordinator.control.deployments.stored_specs import (
     older_coordinator,
     sealer_for,
     unsealed_warnings,
+    without_unknown_history,
 )
 from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images import pull_rules
@@ -69,7 +70,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
-from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, Steer
 from swarmlet.coordinator.transfers.backups import folder_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.deploy_file.backups import disagreements
@@ -89,7 +90,7 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.workload import WorkloadSpec, privileges_of
+from swarmlet.model.workload import WorkloadSpec, privileges_of, with_settings_change
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Tries of a decision while the scheduler changes the same workload.
@@ -110,6 +111,7 @@ class Plan(NamedTuple):
         steer: Further changes of replicas, which are made together with the others.
         released: The changes by which workloads that end or have ended give up their domains.
         copies: The volumes to copy into shared folders first, by the uids of their nodes.
+        histories: The versions that new workloads take over, by the ids of these.
     """
 
     request: DeployRequest
@@ -120,14 +122,18 @@ class Plan(NamedTuple):
     steer: tuple[Steer, ...] = ()
     released: tuple[Adjust, ...] = ()
     copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
+    histories: Mapping[str, History] = MappingProxyType({})
 
 
-async def deploy(context: Context, request: DeployRequest) -> DeploymentView:
-    """Apply an application's workloads, or show what that would change."""
+async def deploy(
+    context: Context, request: DeployRequest, amend: Callable[[Plan], Awaitable[Plan]] | None = None
+) -> DeploymentView:
+    """Apply an application's workloads, or show what that would change; ``amend`` adds to the plan."""
     found: Sequence[Finding] | None = None
     for tries_left in reversed(range(TRIES)):
         try:
             plan = await planned(context, request, found=found)
+            plan = await amend(plan) if amend else plan
             found = plan.found
             await enact(context, plan._replace(steer=(*plan.steer, *_accepted_reverts(plan))))
         except SwarmletError as refusal:
@@ -257,7 +263,7 @@ async def enact(context: Context, plan: Plan) -> None:
         if command.update and await older_coordinator(context.services):  # which knows no joint versions
             alone = (replace(asked, joint=False, image_check=False) for asked in command.update)
             command = replace(command, update=tuple(alone))
-        await context.writer.apply(command)
+        await context.writer.apply(await without_unknown_history(context.services, command))
     await note(context, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
 
 
@@ -409,7 +415,8 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
         if diff.change in {Change.REPLACE, Change.REMOVE} and diff.row is not None:
             stop.append(diff.row.workload_id)
         if diff.change in {Change.CREATE, Change.REPLACE}:
-            submit.append(sealer.asked(ids[diff.spec.name], diff.spec))
+            new = sealer.asked(ids[diff.spec.name], diff.spec)
+            submit.append(replace(new, history=plan.histories.get(new.workload_id)))
         elif diff.change is Change.UPDATE and diff.row is not None:
             wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
             new_version = _on_trial(
@@ -419,7 +426,8 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
         elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
-            adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored))
+            lasts = with_settings_change(diff.row.spec, diff.row.spec, stored) != diff.row.spec
+            adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored, lasts or UNSET))
     return Deploy(
         at_ms=context.services.clock.wall_ms(),
         actor=context.actor,

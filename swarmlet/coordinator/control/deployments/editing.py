@@ -68,7 +68,10 @@ async def keep(context: Context, ref: str, file: KeptFile) -> View:
         )
         raise invalid_request(detail, "deploy a change first, or ask an administrator")
     if services.group is None or not await services.group.older_than(pasted_files.MARKS_FORM):
-        new = replace(new, marks=await _history(context, rows, present, old))
+        marks = await _history(context, rows, present, old)
+        if file.partly:  # no version is exactly that of the file
+            marks = {name: with_earlier("", known) for name, known in marks.items()}
+        new = replace(new, marks=marks)
     elif file.source is FileSource.COMMAND or file.read_only:
         detail = "a file from the command line cannot be saved until all coordinators are updated"
         raise invalid_request(detail, "stratoswarm cluster update")

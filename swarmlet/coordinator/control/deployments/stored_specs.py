@@ -13,7 +13,8 @@ from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.sealing import copied_values
 from swarmlet.coordinator.sealing.environment import close
 from swarmlet.coordinator.sealing.values import DataKeys
-from swarmlet.coordinator.store.work_commands import Asked
+from swarmlet.coordinator.store.revisions import HISTORY_FORM
+from swarmlet.coordinator.store.work_commands import Asked, Deploy
 from swarmlet.model.exact_starts import KEYS
 from swarmlet.model.file_volumes import with_plain_files, without_listings
 from swarmlet.model.names import few
@@ -106,3 +107,14 @@ async def for_coordinators(services: Services, specs: Sequence[WorkloadSpec]) ->
         replace(spec, together=spec.together and spec.together.for_node(), spread_by=UNSET) for spec in plain
     ]
     return known if known != [*specs] and await older_coordinator(services) else specs
+
+
+async def without_unknown_history(services: Services, command: Deploy) -> Deploy:
+    """Return a command that leaves earlier versions alone, beside a coordinator that would do so."""
+    plain = replace(
+        command,
+        submit=tuple(replace(one, history=None) for one in command.submit),
+        adjust=tuple(replace(one, lasting=UNSET) for one in command.adjust),
+    )
+    is_unknown = plain != command and services.group and await services.group.older_than(HISTORY_FORM)
+    return plain if is_unknown else command

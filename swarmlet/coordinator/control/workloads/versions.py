@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
@@ -15,13 +17,14 @@ from swarmlet.coordinator.control.deployments.host_changes import refuse_going_b
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads import scaling
 from swarmlet.coordinator.control.workloads.submissions import lost_image
-from swarmlet.coordinator.sealing.environment import whole_spec
+from swarmlet.coordinator.sealing.environment import close, opened, whole_spec
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.revisions import Revision
+from swarmlet.coordinator.store.work_commands import History
 from swarmlet.errors import Code, SwarmletError, invalid_request
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.versions import RollbackRequest, VersionList, VersionView
 from swarmlet.model.views import WorkloadView
 
@@ -55,13 +58,38 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
         SwarmletError: ``SWL-608``: the version, its files or its pushed image are no longer kept.
     """
     row, services = scaling.changeable(context, ref, "rolled back"), context.services
-    name = shown_name(services.cluster, row.spec)
-    subject, hint = f"version {request.version} of {name}", "deploy that version again from its files"
+    record = await _runnable(context, row, request.version)
+    spec = old_pins.corrected(services.cluster, replace(record.spec, replicas=row.wanted), row)
+    services.publishing.refuse_taken([spec])
+    refuse_going_back(row.spec, spec)
+    old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])
+    return await scaling.exchange(context, row, spec, record.env, context.intent(request))
+
+
+async def history_for(context: Context, stopped: WorkloadRecord, workload_id: str) -> History:
+    """Return the versions of a stopped workload for the new one that starts it again."""
+    keys = context.services.keys
+    envs = {
+        record.version: record.env and close(keys, workload_id, opened(keys, record.workload_id, record.env))
+        for record, *_ in await _kept(context, stopped)
+    }
+    previous = None
+    if number := stopped.rollout.good or stopped.rollout.previous:
+        with contextlib.suppress(SwarmletError):  # rollback --to  says why it cannot run any more
+            spec = (await _runnable(context, stopped, number)).spec
+            previous = VersionRecord(workload_id, number, spec, envs[number])
+    return History(stopped.workload_id, tuple(envs.items()), previous)
+
+
+async def _runnable(context: Context, row: WorkloadRecord, number: int) -> VersionRecord:
+    """Return a stored version with today's secrets; raise as :func:`roll_back`."""
+    name = shown_name(context.services.cluster, row.spec)
+    subject, hint = f"version {number} of {name}", "deploy that version again from its files"
     kept = {revision.record.version: revision.record for revision in await _kept(context, row)}
-    if request.version not in kept:
+    if number not in kept:
         raise invalid_request(f"{subject} is not in the update history", f"stratoswarm update history {name}")
-    record = kept[request.version]
-    await permitted(context, [whole_spec(services.keys, record)], is_repeated=True)
+    record = kept[number]
+    await permitted(context, [whole_spec(context.services.keys, record)], is_repeated=True)
     if obstacle := await lost_image(context, record.spec):
         raise invalid_request(f"{subject} {obstacle}", hint)
     try:
@@ -70,11 +98,7 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
         if refusal.code != Code.REQUEST_REFUSED:
             raise
         raise invalid_request(f"the files of {subject} are no longer kept", hint) from None
-    spec = replace(await with_secrets(context.reader, record.spec), replicas=row.wanted)
-    services.publishing.refuse_taken([spec])
-    refuse_going_back(row.spec, spec)
-    old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])
-    return await scaling.exchange(context, row, spec, record.env, context.intent(request))
+    return replace(record, spec=await with_secrets(context.reader, record.spec))
 
 
 async def _kept(context: Context, row: WorkloadRecord) -> list[Revision]:

@@ -54,12 +54,17 @@ async function untilStopped(one) {
 /** @param {string} what @param {string} next */
 const refusal = (what, next) => new Refusal({ what, next });
 
+/**
+ * Returns an offline node that has one of some volumes. If that copy stayed behind, it would become the app's data at its next deployment.
+ * @param {Volume[]} volumes @param {object} silent
+ */
+const offlineNode = (volumes, silent) => volumes.find((one) => Object.hasOwn(silent, one.node) && !one.lost)?.node;
+
 /** @param {App} app @param {boolean} isUnrestricted @param {boolean} withData */
 async function remove(app, isUnrestricted, withData) {
   const { items, silent } = withData ? await ask("GET", "/v1/volumes") : { items: [], silent: {} };
   const volumes = volumesOf(app, items);
-  // An old copy that stayed behind would become the app's data at its next deployment.
-  const offline = volumes.find((one) => Object.hasOwn(silent, one.node) && !one.lost)?.node;
+  const offline = offlineNode(volumes, silent);
   if (offline) throw refusal(`${offline} has a volume of ${app.name} and is offline, so nothing was removed`, `start ${offline}, or remove that node first`);
   await ask("DELETE", `/v1/applications/${part(app.name)}`, {});
   await removeObjects(app, isUnrestricted);
@@ -93,7 +98,7 @@ export function AppActions({ app, removal }) {
       ${app.workloads.some(isActive) && toggle("Stop", "square")}${toggle("Remove", "trash-2", "danger")}</div>
     <div class="whole">
       ${asking === "Stop" && html`<${Sure} yes="Stop ${app.name}" close=${close} act=${() => task.run("Stopping ...", () => stop(app, isUnrestricted))}
-        text="All services of ${app.name} will stop. Its data is kept, and you can start it again. After that, you cannot roll back to earlier deployments." />`}
+        text="All services of ${app.name} will stop. Its data is kept, and you can start it again." />`}
       ${asking === "Remove" && html`<${Removal} app=${app} close=${close} act=${removeApp} mayDelete=${isUnrestricted} />`}
       <${Failure} why=${task.failure || removal.failure} /></div>`;
 }
@@ -103,10 +108,13 @@ function Removal({ app, mayDelete, act, close }) {
   const [found] = useAnswer(mayDelete && "/v1/volumes");
   const [withData, setWithData] = useState(false);
   const volumes = volumesOf(app, found?.items || []);
+  const offline = offlineNode(volumes, found?.silent);
   const total = size(volumes.reduce((sum, one) => sum + one.size, 0));
   const names = few(volumes.map((one) => `${one.service || one.workload}/${one.name} on ${one.node}`), 5);
   return html`<${Sure} yes=${withData ? `Remove ${app.name} and delete ${total}` : `Remove ${app.name}`} close=${close} act=${() => act(withData)}
     text="${app.name} will be stopped and removed. Backups and host folders are kept.">
-    ${volumes.length > 0 && html`<p><label><input type="checkbox" checked=${withData} onChange=${() => setWithData(!withData)} />
-      Also permanently delete ${total} of data in ${counted(volumes.length, "volume")}: ${names}</label></p>`}<//>`;
+    ${volumes.length > 0 && html`<p><label><input type="checkbox" checked=${withData} disabled=${Boolean(offline)} onChange=${() => setWithData(!withData)} />
+      Also permanently delete ${total} of data in ${counted(volumes.length, "volume")}: ${names}</label></p>`}
+    ${offline && html`<p class="warn">The data cannot be deleted now, because ${offline} has a copy and is offline.
+      Start ${offline}, or <a href="#/nodes/${part(offline)}">remove the node ${offline}</a> first if it will not come back.</p>`}<//>`;
 }

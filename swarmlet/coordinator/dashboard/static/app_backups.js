@@ -23,20 +23,25 @@ const part = encodeURIComponent;
  * @param {App} app @param {[string, Place][]} places @param {number} turn
  */
 function useBackups(app, places, turn) {
-  const [seen, setSeen] = useState(/** @type {{ backups: Found[], unread: string[] } | null} */ (null));
+  // Each folder's backups appear as soon as it answers: a node that has just failed takes long to time out.
+  const [lists, setLists] = useState(/** @type {Record<string, Found[] | null>} */ ({}));
   useEffect(() => {
     let isHere = true;
-    const load = async () => {
-      const lists = await Promise.all(places.map(([, place]) => ask("GET", `/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`).then(
-        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === app.name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null)));
-      const unread = places.filter((_, at) => !lists[at]).map(([title]) => title);
-      if (isHere) setSeen({ backups: lists.flat().filter(Boolean).sort((a, b) => b.made_ms - a.made_ms), unread });
-    };
+    const load = () => places.forEach(async ([title, place]) => {
+      const list = await ask("GET", `/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`).then(
+        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === app.name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null);
+      if (isHere) setLists((before) => ({ ...before, [title]: list }));
+    });
     load();
     const timer = setInterval(() => document.hidden || load(), REFRESH_MS);
     return () => { isHere = false; clearInterval(timer); };
   }, [places.map(([title]) => title).join(), turn]);
-  return seen;
+  const titles = places.map(([title]) => title);
+  return {
+    backups: titles.flatMap((title) => lists[title] || []).sort((a, b) => b.made_ms - a.made_ms),
+    unread: titles.filter((title) => lists[title] === null),
+    isLoading: titles.some((title) => lists[title] === undefined),
+  };
 }
 
 /**
@@ -70,9 +75,9 @@ export function AppBackups({ app }) {
   const task = useTask();
   const [change, confirmation] = useFileChange(app);
   const seen = useBackups(app, placesOf(folders?.items || []), turn);
-  const [shown, more] = useSome(seen?.backups || [], SHOWN);
-  if (!folders || !volumes) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
-  const own = volumesOf(app, volumes.items);
+  const [shown, more] = useSome(seen.backups, SHOWN);
+  if (!folders) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  const own = volumesOf(app, volumes?.items || []);
   /** @type {[string, Place][]} */
   const places = placesOf(folders.items.filter((/** @type {{ read_only: boolean }} */ one) => !one.read_only));
   const policy = app.workloads.map((one) => one.spec.backup).find((one) => one?.schedule);
@@ -84,10 +89,10 @@ export function AppBackups({ app }) {
   const row = (one) => html`<tr key="${one.place.node}/${one.place.folder}/${one.name}"><th scope="row">${timeOf(one)} <${Moment} ms=${one.made_ms} /></th>
     ${cell("Status", html`<${State} of=${one.verified ? "succeeded" : "idle"} words=${one.verified ? "verified" : "stored"} />`)}
     ${cell("Size", size(one.size))}${cell("Folder", `${one.place.folder} on ${one.place.node}`)}
-    <td class="actions"><button type="button" aria-label="Restore the backup of ${timeOf(one)}" onClick=${() => setAsked(one)}><${Icon} name="undo-2" />Restore</button>
+    <td class="actions"><button type="button" aria-label="Restore the backup of ${timeOf(one)}" disabled=${!volumes} onClick=${() => setAsked(one)}><${Icon} name="undo-2" />Restore</button>
       <button type="button" aria-label="Download the backup of ${timeOf(one)}"
         onClick=${() => task.run(`Downloading ${size(one.size)} ...`, () => download(one))}><${Icon} name="download" />Download</button></td></tr>`;
-  return html`<div>${own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up. Host folders are not part of backups.</p>`}
+  return html`<div>${!volumes && html`<${Loading} />`}${volumes && own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up. Host folders are not part of backups.</p>`}
       ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} change=${change} />`
     : html`<div class="panel notice"><${NoFolder} /></div>`)}</div>
     ${confirmation}
@@ -95,10 +100,10 @@ export function AppBackups({ app }) {
     <div><${Failure} why=${task.failure} /></div>${transfers}
     <div>${asked && html`<${Restore} key=${asked.name} backup=${{ ...asked, path: `/v1/backups/${part(asked.name)}/restore` }} present=${own}
       begun=${follow} close=${() => setAsked(null)} />`}</div>
-    <div>${seen && seen.unread.length > 0 && html`<p class="warn">This list may be incomplete, because ${few(seen.unread, 3)} cannot be read now.</p>`}
+    <div>${seen.unread.length > 0 && html`<p class="warn">This list may be incomplete, because ${few(seen.unread, 3)} cannot be read now.</p>`}
       ${shown.length ? html`<${Table} name="Backups" columns=${["Created", "Status", "Size", "Folder", "Action"]}>${shown.map(row)}<//>${more}
         <p class="quiet">Backups are not encrypted, and contain any passwords in the app's environment.</p>`
-    : seen && html`<${Empty} icon="archive" title="No backups yet">A backup has the app's volumes and its settings, and can be restored on any node.<//>`}</div>`;
+    : !seen.isLoading && html`<${Empty} icon="archive" title="No backups yet">A backup has the app's volumes and its settings, and can be restored on any node.<//>`}</div>`;
 }
 
 /**

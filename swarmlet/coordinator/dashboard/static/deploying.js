@@ -21,6 +21,9 @@ export async function fileOf(id, app) {
   return { ...file, hasPrivileges: Boolean(app?.workloads.some((one) => one.spec.container?.host)) };
 }
 
+/** Saves the file of a workload's app; returns a warning if that fails. @param {string} id @param {object} file @returns {Promise<string[]>} */
+export const saveFile = (id, file) => ask("PUT", `/v1/workloads/${id}/file`, file).then(() => [], (why) => [`The file could not be saved for later editing: ${why.what}`]);
+
 /** Returns what a file asks for, or its errors. @param {Pasted} file */
 export const translate = ({ text, variables, project, privileged, hasPrivileges, useShared, noCopy }) => ask("POST", "/v1/deployments/translation", {
   text, variables, project: project.trim() || undefined, privileged: privileged || hasPrivileges || undefined, use_shared: useShared || undefined, no_copy: noCopy,
@@ -119,10 +122,7 @@ export async function deploy(checked, tell, mayKeep) {
       : deployment.copies ? withCopies(deployment, tell) : ask("POST", "/v1/deployments", deployment));
     if (deployment.copies) warnings.push(...answer.warnings);
     const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
-    for (const { workload_id: id } of mayKeep ? own : []) {
-      await ask("PUT", `/v1/workloads/${id}/file`, { ...checked.given, text: checked.compose || checked.given.text })
-        .catch((why) => warnings.push(`The file could not be saved for later editing: ${why.what}`));
-    }
+    for (const { workload_id: id } of mayKeep ? own : []) warnings.push(...await saveFile(id, { ...checked.given, text: checked.compose || checked.given.text }));
     return answer;
   });
   return { ...done, warnings };

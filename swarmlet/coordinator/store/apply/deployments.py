@@ -16,12 +16,13 @@ from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
-from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, SteerWorkload
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, SteerWorkload
 from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped, Phase, begun, sized, waiting_rollout
 from swarmlet.model.spec import Mode
+from swarmlet.model.workload import WorkloadSpec, with_settings_change
 
 
 def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
@@ -32,12 +33,31 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
             _drop(db, workload_id, command.dropped, effects)
     for request in command.submit:
         submit(db, request, command, effects)
+        if request.history:
+            _continue(db, request.workload_id, request.history)
     for request in command.update:
         update(db, request, command, effects)
     for rollout_change in command.steer:
         steer(db, rollout_change, effects)
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
+
+
+def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> None:
+    """Give a new workload the version number and the earlier versions of a stopped one."""
+    stopped, new = queries.workload(db, history.workload_id), queries.workload(db, workload_id)
+    if stopped is None or new is None:
+        return
+    revisions.take_over(db, stopped, workload_id, history)
+    rollout = replace(new.rollout, newest=stopped.rollout.newest)
+    if history.previous:
+        check_needs(db, history.previous.spec)
+        keep(db, history.previous)
+        rollout = replace(rollout, previous=history.previous.version)
+    db.execute(
+        "UPDATE workload SET version = ?, rollout = ? WHERE workload_id = ?",
+        (stopped.version, rows.text(rollout), workload_id),
+    )
 
 
 def _drop(db: sqlite3.Connection, workload_id: str, dropped: Dropped, effects: Effects) -> None:
@@ -105,6 +125,8 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
     spec = replace(
         adjustment.spec, replicas=workload.spec.replicas, pulled=_pulled(db, workload, adjustment, at_ms)
     )
+    if adjustment.lasting:
+        _adjust_other_versions(db, workload, spec)
     become(
         db,
         workload,
@@ -112,6 +134,17 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
         rollout,
         effects,
     )
+
+
+def _adjust_other_versions(db: sqlite3.Connection, workload: WorkloadRecord, adjusted: WorkloadSpec) -> None:
+    for table in ("version", "revision"):
+        query = f"SELECT {rows.VERSION} FROM {table} WHERE workload_id = ?"  # noqa: S608 - own table names
+        for record in map(rows.version, db.execute(query, (workload.workload_id,)).fetchall()):
+            spec = with_settings_change(record.spec, workload.spec, adjusted)
+            db.execute(
+                f"UPDATE {table} SET spec = ? WHERE workload_id = ? AND version = ?",  # noqa: S608 - as above
+                (rows.text(spec), record.workload_id, record.version),
+            )
 
 
 def _pulled(

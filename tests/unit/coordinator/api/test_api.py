@@ -245,6 +245,8 @@ NEEDED = {
     ("POST", "/v1/deployments/translation"): Role.OPERATOR,
     ("POST", "/v1/deployments/edit"): Role.OPERATOR,
     ("POST", "/v1/deployments/copies"): Role.ADMIN,
+    ("POST", "/v1/deployments/domains"): Role.OPERATOR,
+    ("POST", "/v1/deployments/schedule"): Role.OPERATOR,
     ("GET", "/v1/problems"): Role.VIEWER,
     ("POST", "/v1/problems/{id}/dismissal"): Role.OPERATOR,
     ("DELETE", "/v1/problems/{id}/dismissal"): Role.OPERATOR,

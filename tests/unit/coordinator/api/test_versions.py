@@ -8,6 +8,7 @@ from typing import get_args
 
 import pytest
 
+from swarmlet.coordinator.control.deployments.differences import changed_fields
 from swarmlet.coordinator.mesh import work_events
 from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.store import revisions
@@ -56,6 +57,58 @@ async def test_an_earlier_version_comes_back_whole_with_todays_replicas(tmp_path
         cluster = client.parts.cluster
         assert cluster.whole_spec(workload_id).env == {"WORD": "first-secret"}
         assert cluster.workloads[workload_id].wanted == 3
+
+
+ROLLBACKS = [("rollback", {"version": 1}), ("update", {"action": "revert"})]
+SETTINGS = {
+    "domains": [{"name": "shop.example.org"}],
+    "backup": {"schedule": "0 4 * * *", "folder": "backups"},
+}
+DATA = {"volumes": [{"name": "data", "path": "data"}]}
+
+
+@pytest.mark.parametrize(("way", "body"), ROLLBACKS)
+async def test_the_history_outlasts_a_stop_and_a_start(tmp_path, way: str, body: dict) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await deploy(client, env={"WORD": "first"})
+        workload_id, before = await deploy(client, env={"WORD": "second"}), await versions(client)
+        for _ in range(2):
+            await client.ask("POST", "/v1/workloads/web/stop", {})
+            _, started = await client.ask("POST", "/v1/applications/shop/start", {})
+            await client.parts.apply(Prune, workloads=(workload_id,))
+            workload_id = started["items"][0]["workload_id"]
+            assert await versions(client) == before
+        assert (await client.ask("POST", f"/v1/workloads/web/{way}", body))[0] == 200
+        assert client.parts.cluster.whole_spec(workload_id).env == {"WORD": "first"}
+
+
+@pytest.mark.parametrize(("way", "body"), ROLLBACKS)
+async def test_a_rollback_keeps_settings_that_made_no_version(tmp_path, way: str, body: dict) -> None:
+    async with api(tmp_path, planning=False) as client:
+        workload_id = await deploy(client, env={"WORD": "first"}, **DATA)
+        await deploy(client, env={"WORD": "second"}, **DATA)
+        await deploy(client, env={"WORD": "second"}, **DATA, **SETTINGS)
+        assert (await client.ask("POST", f"/v1/workloads/web/{way}", body))[0] == 200
+        spec = client.parts.cluster.whole_spec(workload_id)
+        assert (spec.env["WORD"], spec.backup.folder, len(spec.domains)) == ("first", "backups", 1)
+
+
+async def test_domains_and_schedules_are_deployed_without_the_rest_of_their_file(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        workload_id, cluster = await deploy(client, env={"WORD": "first"}, **DATA), client.parts.cluster
+        newer = {"app": "shop", "workloads": [WEB | DATA | SETTINGS | {"constraints": ["name==lost"]}]}
+        before = cluster.whole_spec(workload_id)
+        _, tried = await client.ask("POST", "/v1/deployments/domains", newer | {"dry_run": True})
+        assert (tried["items"][0]["change"], cluster.whole_spec(workload_id)) == ("adjust", before)
+        for part, fields in (("domains", {"domains"}), ("schedule", {"domains", "backup"})):
+            assert (await client.ask("POST", f"/v1/deployments/{part}", newer))[0] == 200
+            assert {*changed_fields(before, cluster.whole_spec(workload_id))} == fields
+        await client.ask("POST", "/v1/workloads/web/stop", {})
+        for app, why in (("shop", "web is stopped"), ("other", "none of these services is deployed")):
+            _, refused = await client.ask(
+                "POST", "/v1/deployments/schedule", {"app": app, "workloads": [WEB]}
+            )
+            assert why in refused["error"]["what"]
 
 
 async def test_ten_versions_are_kept(tmp_path) -> None:

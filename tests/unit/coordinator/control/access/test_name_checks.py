@@ -35,7 +35,7 @@ PLAIN = {
     "FolderCopy": "host_path",
     # Its request is checked when it is sent.
     "PastedFile": "text variables project privileged use_shared no_copy",
-    "KeptFile": "text variables project privileged use_shared no_copy source read_only",
+    "KeptFile": "text variables project privileged use_shared no_copy source read_only partly",
     "EditRequest": "text service add_domain remove_domain backup",
     "ProxyRequest": "email program grant_ports",
     "DomainEdit": "name path port",

@@ -20,6 +20,7 @@ WAYS_IN = [
     deployment(PLAIN | {"image": "other"}),
     deployment(PLAIN, prune=True),
     deployment(PLAIN | {"name": "hub"}, app=""),
+    *(("POST", f"/v1/deployments/{part}", deployment(PLAIN)[2]) for part in ("domains", "schedule")),
     ("POST", "/v1/workloads", HUB | {"name": "own"}),
     ("POST", "/v1/workloads/dry-run", HUB | {"name": "own"}),
     ("POST", "/v1/namespaces/home/objects", {"objects": [POD], "deployment": deployment(PLAIN)[2]}),

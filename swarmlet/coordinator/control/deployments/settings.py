@@ -1,0 +1,59 @@
+"""Deploys only the domains or the backup schedule of a file, for an app that may run another version."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
+from swarmlet.coordinator.control.deployments.stored_requests import stored_request
+from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.errors import invalid_request
+from swarmlet.model import apps
+from swarmlet.model.deployment_view import Change, DeploymentView
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.workload import with_domains_of, with_schedule_of
+
+
+async def domains(context: Context, request: DeployRequest) -> DeploymentView:
+    """Give the deployed workloads the domains that a request has for them; nothing restarts."""
+    return await _deploy(context, request, with_domains_of)
+
+
+async def schedule(context: Context, request: DeployRequest) -> DeploymentView:
+    """Give the deployed workloads the backup schedule that a request has for them; nothing restarts."""
+    return await _deploy(context, request, with_schedule_of)
+
+
+async def _deploy(
+    context: Context, request: DeployRequest, merge: Callable[[Any, Any], Any]
+) -> DeploymentView:
+    cluster, given = context.services.cluster, {one.name: one for one in request.workloads}
+    rows = {
+        row.spec.own_name: row
+        for row in apps.newest(oldest_first(cluster, request.app))
+        if not row.rollout.dropped and (request.app or row.spec.own_name in given)
+    }
+    if not rows.keys() & given.keys():
+        raise invalid_request("none of these services is deployed", "deploy the whole file")
+    stored = stored_request(cluster, [*rows.values()], rows.keys())
+    workloads = tuple(merge(one, given.get(one.name, one)) for one in stored.workloads)
+    # The plan checks the new settings. It may also have newer images and secrets, which are left out.
+    plan = await deploy.planned(context, replace(stored, workloads=workloads, dry_run=True))
+    diffs = []
+    for planned in (diff.spec for diff in plan.diffs if diff.spec.own_name in rows):
+        row = rows[planned.own_name]
+        before = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted)
+        after = merge(before, planned)
+        if after != before and row.stopping:
+            name = request.app or row.spec.name
+            raise invalid_request(f"{row.spec.own_name} is stopped", f"start {name}, and then try again")
+        change = Change.UNCHANGED if after == before else Change.ADJUST
+        diffs.append(Difference(change, after, row, ", ".join(changed_fields(before, after))))
+    plan = plan._replace(request=replace(plan.request, dry_run=request.dry_run), diffs=diffs)
+    await deploy.enact(context, plan)
+    return await deploy.view_of(context, plan)
