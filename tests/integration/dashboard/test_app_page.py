@@ -100,12 +100,14 @@ def test_the_file_of_a_command_is_edited_and_a_failed_update_shows_its_logs(tab:
     editor.wait_for(FILE)
     expect(page.get_by_role("row", name="web")).to_contain_text("unchanged")
     expect(page.get_by_role("list", name="Exposed or granted")).to_contain_text(f"Port {PORT}")
-    for new, title in (("web two is up", "Deployed diary"), ("no database; exit 3", "diary failed")):
+    for new, title in (("web two is up", "Deployed diary"), ("FATAL no database; exit 3", "diary failed")):
         editor.fill(FILE.replace("web one is up", new))
         button(page, "Check")
         button(page, "Deploy")
         expect(page.get_by_role("heading", name=title)).to_be_visible(timeout=90_000)
-    expect(page.get_by_role("log", name="Logs of version 3")).to_contain_text("no database")
+    expect(page.get_by_role("log", name="Logs of version 3").locator(".severe").first).to_contain_text(
+        "no database"
+    )
     expect(page.get_by_role("list", name="Steps")).to_contain_text("Rolled back to version 2")
     assert tab.findings() == []
 

@@ -52,7 +52,7 @@ export function AppPage({ path: [key, word = ""], query }) {
   return html`<${Crumbs} />
     <div class="app-head"><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
       <div><div class="tools"><h1>${app.name}</h1><${State} of=${appState(app)} /><${FailedUpdate} app=${app} problems=${problems} /></div>
-        <p class="quiet">${counted(app.workloads.length, "service")}${nodes.length > 0 && ` on ${few(nodes, 4)}`} · updated <${Moment} ms=${changed} /></p>
+        <p class="quiet">${counted(app.workloads.length, "service")}${nodes.length > 0 && ` on ${few(nodes, 4)}`} · last change <${Moment} ms=${changed} /></p>
         <div class="tools links">${app.workloads.map((one) => html`<${Links} key=${one.workload_id} of=${one} />`)}</div></div>
       ${may("operator") && html`<${AppActions} app=${app} removal=${removal} />`}</div>
     <div class="notes"><${Problems} list=${problems} />

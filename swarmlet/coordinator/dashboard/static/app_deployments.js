@@ -38,7 +38,7 @@ function wayBack(app, parts, at) {
 function changesOf({ workload, version }) {
   const image = shortImage(version.image);
   const changes = version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? `created${image ? ` from ${image}` : ""}` : image;
-  return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version}</span> ${changes}</p>
+  return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version} ·</span> ${changes}</p>
     ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
 }
 

@@ -16,6 +16,12 @@ const NEAR_END_PX = 40;
 const BACK_MS = 10000;
 // What programs write to colour a terminal or to move its cursor.
 const CODES = /\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?)/g;
+// The usual ways in which programs mark an error or a warning near the start of a line.
+const SEVERITIES = {
+  severe: /\b(?:ERROR|FATAL|PANIC|CRITICAL)\b|\[(?:error|crit|alert|emerg)\]|\blevel"?[=:]"?(?:error|fatal)\b|^(?:[\w.]*(?:Error|Exception)|error|fatal|panic):/,
+  warned: /\bWARN(?:ING)?\b|\[warn(?:ing)?\]|\blevel"?[=:]"?warn|^[Ww]arning:/,
+};
+const severityOf = (text) => Object.keys(SEVERITIES).find((name) => SEVERITIES[name].test(text.slice(0, 120)));
 
 /**
  * Knows which lines were told, so that those that come again after a break can be left out. The lines of one replica
@@ -131,12 +137,13 @@ export function VersionLogs({ id, version, isCurrent, replica }) {
     return () => { isHere = false; };
   }, [path, isFull]);
   useLayoutEffect(() => { place.current.scrollTop = isFull ? 0 : place.current.scrollHeight; }, [text, isFull]);
+  const lines = text?.match(/[^\n]*\n|[^\n]+/g)?.map((line) => html`<span class=${severityOf(line)}>${line}</span>`);
   const save = () => download.run("Downloading ...", async () => saveAs(`version-${version}.log`, new Blob([await askText(path)], { type: "text/plain" })));
   return html`<div class="heading log-head"><h3>Logs of version ${version}${text?.split("\n").length > KEPT && `, last ${KEPT} lines`}</h3>
       <div class="tools"><button type="button" aria-pressed=${isFull} onClick=${() => setFull(!isFull)}>Full log</button>
         <button type="button" disabled=${!text} onClick=${save}><${Icon} name="download" />Download</button></div></div>
     <div class="logs ${isFull ? "full" : ""}" ref=${place} tabindex="0" role="log" aria-label="Logs of version ${version}">
-      ${text || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>
+      ${lines || html`<p class="quiet">${failure?.what ?? (text === undefined ? "Loading ..." : "No logs")}</p>`}</div>
     <${Failure} why=${download.failure} />`;
 }
 
@@ -146,6 +153,6 @@ class Line extends Component {
 
   render({ line: { at, kind, text }, sender, hue, hasTime }) {
     return html`<div class=${kind.toLowerCase() === "e" ? "err" : ""}>${hasTime && at > 0 && html`<time>${CLOCK.format(at)}</time>`}
-      <span class="from hue${hue < 0 ? "" : hue % HUES}" title=${at ? new Date(at).toLocaleString() : ""}>${sender}</span><bdi>${text}</bdi></div>`;
+      <span class="from hue${hue < 0 ? "" : hue % HUES}" title=${at ? new Date(at).toLocaleString() : ""}>${sender}</span><bdi class=${severityOf(text)}>${text}</bdi></div>`;
   }
 }

@@ -268,7 +268,7 @@ export function size(bytes) {
   return `${bytes < 10 && at ? bytes.toFixed(1) : Math.round(bytes)} ${units[at]}`;
 }
 
-export const percent = (permille) => (permille === null || permille === undefined ? "–" : `${Math.round(permille / 10)} %`);
+export const percent = (permille) => (permille === null || permille === undefined ? "–" : `${permille < 10 ? Math.round(permille) / 10 : Math.round(permille / 10)} %`);
 export const degrees = (celsius) => (celsius === null || celsius === undefined ? "–" : `${Math.round(celsius)} °C`);
 
 /** A share of something as a bar; the words beside it say the same. A busy processor is no trouble, so few bars warn. */
