@@ -35,7 +35,7 @@ write_files:
       ExecPaths=%S/swarmlet
 
       Restart=always
-      RestartSec=5
+      RestartSec=0.5
       RestartPreventExitStatus=0 2 4
       KillMode=process
       TimeoutStopSec=30

@@ -52,7 +52,7 @@ Type=exec
 _RESTARTS: Final = """\
 # Do not restart an agent that left the cluster (0), has a wrong setting (2) or was refused (4).
 Restart=always
-RestartSec=5
+RestartSec=0.5
 RestartPreventExitStatus=0 2 4
 # The agent ends its process workloads itself. If it cannot, its guard does, a small process that must outlive
 # the agent. The guard also ends containers in time that must not run on without the cluster.

@@ -37,7 +37,7 @@ WAITS = "the cluster has no leader yet: this coordinator is running, and waits f
 _ELECTED_S = 10.0
 #: Printed when this machine has no coordinator any more, as far as ``up`` can see.
 ALONE = "this machine continues as a node, without a coordinator"
-_PAUSES_S = (1.0, 2.0, 5.0, 10.0, 30.0)
+_PAUSES_S = (0.2, 1.0, 2.0, 5.0, 10.0, 30.0)
 #: A child that ran this long before it died starts again without a longer pause.
 _STEADY_S = 60.0
 #: Exit codes that a restart would only repeat.
