@@ -262,12 +262,14 @@ class Welcome(Message, frozen=True, tag="welcome"):
     """The coordinator accepted the member's :class:`Hello`; heartbeats may start, desired state follows.
 
     ``network`` says that it knows the messages of ``network_messages.py``; those up to ``32b09f17`` do not.
+    ``nodes`` is the size of the cluster, by which a node paces its reconnects; 0 up to ``75a9d9a9``.
     """
 
     name: str
     settings: Settings
     time_ms: int
     network: bool = False
+    nodes: int = 0
 
 
 class Desired(Message, frozen=True, tag="desired"):

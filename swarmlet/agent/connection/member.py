@@ -42,6 +42,7 @@ SHUNNED_S = 5.0
 FINAL = frozenset({ev.Outcome.LEFT, ev.Outcome.REVOKED, ev.Outcome.DISPLACED, ev.Outcome.STOPPED})
 #: Outcomes in which the cluster answers but refuses this connection: the node waits longer.
 _UNWANTED = frozenset({ev.Outcome.SUPERSEDED, ev.Outcome.REFUSED})
+_NOT_REACHED = frozenset({"connection-refused", "unreachable", "timed-out"})
 
 
 class MemberParts(NamedTuple):
@@ -69,6 +70,7 @@ class Member:
         self._previous: Connection | None = None
         self._last_good: str | None = None
         self._shunned_until = -math.inf
+        self._cluster_size = 0
         self._leaving = False
         self._stopping = False
         self._takes_work = True
@@ -167,8 +169,14 @@ class Member:
                 return end.outcome
             now = self._clock.boot()
             lasted_s = now - self._connection_status.since if self._connection_status.connected else 0.0
+            # Only an attempt that reached no coordinator costs nothing.
+            is_cheap = end.reason in _NOT_REACHED and not self._node.is_low_data
             wait_s = self._backoff.after(
-                lasted_s, now, superseded=end.outcome in _UNWANTED, dismissed=end.reason == "shutdown"
+                lasted_s,
+                now,
+                superseded=end.outcome in _UNWANTED,
+                dismissed=end.reason == "shutdown",
+                nodes=self._cluster_size if is_cheap else 0,
             )
             self._report(end, wait_s)
             if lasted_s or end.outcome in _UNWANTED or end.reason == "refused":
@@ -237,6 +245,7 @@ class Member:
             end = await conversation.run()
         finally:
             self._conversation = None
+        self._cluster_size = session.cluster_size or self._cluster_size
         if end.outcome in REPLACED:
             self._close_previous()
             self._previous = connection

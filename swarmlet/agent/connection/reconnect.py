@@ -16,6 +16,9 @@ outage     last node back after        most attempts in one second
 =========  ==========================  ==========================
 
 A coordinator that admits 400 nodes a second is the bottleneck in each case: it needs 25 s for all of them.
+
+A small cluster needs no such spread, and its apps are unreachable until its nodes are back. So a node that
+knows the size of its cluster waits only as long as that size requires, during the first minutes of an outage.
 """
 
 from __future__ import annotations
@@ -28,6 +31,8 @@ from collections.abc import Sequence
 FIRST_S = 0.2
 #: ... up to this.
 MOST_S = 30.0
+#: For so many seconds of an outage, waits are at most ``EAGER_WAIT_S``, or one second for so many nodes.
+EAGER_S, EAGER_WAIT_S, NODES_A_SECOND = 900.0, 1.0, 200
 #: Seconds to wait for the greeting of a coordinator that accepted the connection: it may have thousands to
 #: greet, and a node that disconnects loses its place.
 GREETING_S = 15.0
@@ -54,7 +59,13 @@ class Backoff:
         self.failures = 0
 
     def after(
-        self, lasted_s: float, now: float, *, superseded: bool = False, dismissed: bool = False
+        self,
+        lasted_s: float,
+        now: float,
+        *,
+        superseded: bool = False,
+        dismissed: bool = False,
+        nodes: int = 0,
     ) -> float:
         """Return the seconds to wait after an attempt or session ended.
 
@@ -64,6 +75,7 @@ class Backoff:
             superseded: Whether it ended because another connection replaced this node's.
             dismissed: Whether the coordinator ended it because it stops or hands over. Several handovers in a
                 row must not add up to a wait that costs the lease.
+            nodes: The size of the cluster; 0 if it is unknown, or if attempts should be rare.
         """
         if lasted_s >= STABLE_S or (dismissed and lasted_s) or self._away_since is None:
             # A session that breaks at once does not end an absence: else it would be tried again without a
@@ -73,7 +85,9 @@ class Backoff:
         self.failures += 1
         if superseded:
             return SUPERSEDED_S + self._dice.uniform(0.0, SUPERSEDED_S)
-        return self._dice.uniform(0.0, min(ceiling(self.failures), max(FIRST_S, now - self._away_since)))
+        away_s = now - self._away_since
+        by_size = max(EAGER_WAIT_S, nodes / NODES_A_SECOND) if nodes and away_s < EAGER_S else MOST_S
+        return self._dice.uniform(0.0, min(ceiling(self.failures), max(FIRST_S, away_s), by_size))
 
 
 class Lookout:

@@ -157,6 +157,8 @@ class Session:
         self._has_moved = has_moved
         #: The restore that has displaced this node, once the session has ended for that.
         self.displaced_by: Restore | None = None
+        #: The number of nodes that the welcome has named.
+        self.cluster_size = 0
         self._leaving = False
         self._renewing = False
         self._resyncing: int | None = None  # the generation in the last Resync, until its snapshot arrives
@@ -299,7 +301,7 @@ class Session:
             return self._broken(
                 f"the server sent an unexpected {type(message).__name__} message during the handshake"
             )
-        self.state = State.READY
+        self.state, self.cluster_size = State.READY, message.nodes
         actions: list[ev.Action] = [
             ev.SetTimer(None),
             ev.Learn(message.time_ms),

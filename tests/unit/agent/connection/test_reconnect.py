@@ -165,3 +165,10 @@ def test_a_cluster_that_answered_is_not_looked_for_before_it_was_away_for_a_whil
     assert lookout.left(1000.0) == math.inf
     lookout.missed(1000.0)
     assert lookout.left(1000.0) >= LOOK_S
+
+
+@pytest.mark.parametrize(("nodes", "early_s"), [(3, 1), (1000, 5), (10_000, MOST_S), (0, MOST_S)])
+def test_a_small_cluster_retries_often_during_the_first_minutes(nodes: int, early_s: float) -> None:
+    backoff = Backoff(random.Random(1))
+    waits = [backoff.after(0, now, nodes=nodes) for now in range(1800)]
+    assert (math.ceil(max(waits[:900])), math.ceil(max(waits[900:]))) == (early_s, MOST_S)
