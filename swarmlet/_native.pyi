@@ -518,6 +518,10 @@ class Engine:
         """
     def drop_stream(self, conn: int, stream: int, *, gently: bool = False) -> None:
         """Stop carrying a stream; ``gently``: read no more, and write what the peer has sent."""
+    def delivery(self, conn: int) -> tuple[int, int, int, int, int] | None:
+        """Return the fields of ``link.silence.Delivery`` for a connection; ``None`` when it is gone."""
+    def set_silent(self, conn: int, stream: int, *, silent: bool) -> None:
+        """Mark the peer of a carried socket as silent: its stream then ends once it awaits an answer."""
     def close(self, conn: int, reason: str = "closed") -> None:
         """Flush what is queued, send close_notify, close; CLOSED follows with this ``reason``."""
     def admit(self, conn: int, node: bytes, heartbeat_ms: int, lease_ms: int) -> None:
@@ -973,10 +977,10 @@ class Splicer:
         NativeError: ``carry-failed``: the system has no thread or descriptor left.
     """
 
-    def __new__(cls) -> Self: ...
+    def __new__(cls, most_shortcut_pairs: int = 0) -> Self: ...
     @property
     def event_fd(self) -> int:
-        """Readable while :meth:`take_ended` has something."""
+        """Readable when pairs have ended or connections were passed, until :meth:`take_ended`."""
     def add(self, number: int, one: int, other: int) -> None:
         """Copy both ways between two sockets that do not block; their descriptors are copied.
 
@@ -984,6 +988,29 @@ class Splicer:
         """
     def take_ended(self) -> list[int]:
         """Return the numbers of the pairs that have ended since the last call."""
+    def take_passed(self) -> list[tuple[int, int, bool]]:
+        """Return the connections that no shortcut could take; call it after :meth:`take_ended`.
+
+        Each has its listener's key, a descriptor that the caller must close, and whether only a socket lacked.
+        """
+    def set_shortcut(
+        self,
+        key: int,
+        listener: int,
+        network: int,
+        callers: Sequence[str],
+        targets: Sequence[tuple[str, int]],
+    ) -> None:
+        """Accept at a listener, and join the connections of ``callers`` with the ``targets`` in turn.
+
+        The descriptor is copied. For a known ``key`` only the rules change. All addresses are IPv4.
+        """
+    def remove_shortcut(self, key: int) -> None:
+        """Stop accepting at a listener; its open connections go on."""
+    def add_spare(self, network: int, socket: int) -> None:
+        """Give the shortcuts of a network an unconnected socket that does not block; it is copied."""
+    def has_recent(self, target: str, age_ms: int) -> bool:
+        """Return whether a shortcut has a connection to an address that is younger than ``age_ms``."""
 
 def socket_helper() -> bytes:
     """Return the program of ``native/socket_helper``; nothing on a processor that it is not written for."""

@@ -259,6 +259,22 @@ impl Engine {
         py.detach(|| self.inner.drop_stream(conn, stream, gently));
     }
 
+    fn delivery(&self, py: Python<'_>, conn: u64) -> Option<(u8, u32, u32, u32, u32)> {
+        let one = py.detach(|| self.inner.delivery(conn))?;
+        Some((
+            one.timeouts,
+            one.unacknowledged,
+            one.rtt_us,
+            one.sent,
+            one.resent,
+        ))
+    }
+
+    #[pyo3(signature = (conn, stream, *, silent))]
+    fn set_silent(&self, py: Python<'_>, conn: u64, stream: u16, silent: bool) {
+        py.detach(|| self.inner.set_silent(conn, stream, silent));
+    }
+
     #[pyo3(signature = (conn, reason="closed"))]
     fn close(&self, py: Python<'_>, conn: u64, reason: &str) -> PyResult<()> {
         py.detach(|| self.inner.close(conn, reason))

@@ -1,5 +1,9 @@
 //! `Splicer`, and the program of the socket helper.
 
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::IntoRawFd;
+use std::time::Duration;
+
 use pyo3::prelude::*;
 use swarmlet_host::sys::copy;
 use swarmlet_link::splice;
@@ -15,8 +19,11 @@ struct Splicer {
 #[pymethods]
 impl Splicer {
     #[new]
-    fn new(py: Python<'_>) -> PyResult<Self> {
-        let inner = py.detach(splice::Splicer::new).map_err(failed)?;
+    #[pyo3(signature = (most_shortcut_pairs=0))]
+    fn new(py: Python<'_>, most_shortcut_pairs: usize) -> PyResult<Self> {
+        let inner = py
+            .detach(|| splice::Splicer::new(most_shortcut_pairs))
+            .map_err(failed)?;
         Ok(Self { inner })
     }
 
@@ -32,6 +39,49 @@ impl Splicer {
 
     fn take_ended(&self, py: Python<'_>) -> Vec<usize> {
         py.detach(|| self.inner.take_ended())
+    }
+
+    fn take_passed(&self, py: Python<'_>) -> Vec<(u32, i32, bool)> {
+        let passed = py.detach(|| self.inner.take_passed()).into_iter();
+        passed
+            .map(|one| (one.key, one.client.into_raw_fd(), one.lacks_socket))
+            .collect()
+    }
+
+    fn set_shortcut(
+        &self,
+        py: Python<'_>,
+        key: u32,
+        listener: i32,
+        network: u32,
+        callers: Vec<String>,
+        targets: Vec<(String, u16)>,
+    ) -> PyResult<()> {
+        let callers = callers.iter().map(|one| one.parse());
+        let targets = targets
+            .iter()
+            .map(|(host, port)| host.parse().map(|ip| SocketAddrV4::new(ip, *port)));
+        let shortcut = splice::Shortcut {
+            network,
+            callers: callers.collect::<Result<_, _>>()?,
+            targets: targets.collect::<Result<_, _>>()?,
+        };
+        py.detach(|| self.inner.set_shortcut(key, copy(listener)?, shortcut))
+            .map_err(failed)
+    }
+
+    fn remove_shortcut(&self, py: Python<'_>, key: u32) {
+        py.detach(|| self.inner.remove_shortcut(key));
+    }
+
+    fn add_spare(&self, py: Python<'_>, network: u32, socket: i32) -> PyResult<()> {
+        py.detach(|| copy(socket).map(|own| self.inner.add_spare(network, own)))
+            .map_err(failed)
+    }
+
+    fn has_recent(&self, py: Python<'_>, target: &str, age_ms: u64) -> PyResult<bool> {
+        let target: Ipv4Addr = target.parse()?;
+        Ok(py.detach(|| self.inner.has_recent(target, Duration::from_millis(age_ms))))
     }
 }
 

@@ -401,6 +401,14 @@ class PortProxy:
         task.add_done_callback(self._forwarding.discard)
         return task
 
+    def backend(self, record: AssignmentRecord, target: PortTarget) -> Backend:
+        """Return the end of a connection at a replica."""
+        return Backend(record.node_uid, target, partial(self._stand_ins, record.workload_id))
+
+    def _stand_ins(self, workload_id: str) -> Iterator[str]:
+        """Yield the nodes of the healthy replicas of a workload."""
+        return (one.node_uid for one in self._cluster.latest(workload_id).values() if self._is_well(one))
+
     def _backends(self, port: PublishedPort, client: socket.socket) -> Iterator[Backend] | None:
         """Return where a connection of a port may go; ``None`` when the port is closed."""
         wanted = self._wanted.get(port)
@@ -413,7 +421,7 @@ class PortProxy:
                 wanted.target and not wanted.proxy_protocol and opens_ports(self._cluster, record.node_uid)
             )
             visitor = visitor_of(client) if is_shown else ""
-            return Backend(record.node_uid, PortTarget(record.assignment_id, wanted.target, visitor))
+            return self.backend(record, PortTarget(record.assignment_id, wanted.target, visitor))
 
         return map(backend, self._next(port, wanted))
 

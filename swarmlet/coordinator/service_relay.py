@@ -50,7 +50,10 @@ class ServiceRelay:
         else:
             if state.introduce(peer.node_uid, record.node_uid):
                 self._tables.send_soon()
-            replica = Backend(record.node_uid, PortTarget(record.assignment_id, want.port, by_name=True))
+            target = PortTarget(record.assignment_id, want.port, by_name=True)
+            replica = (
+                self._ports.backend(record, target) if want.has_others else Backend(record.node_uid, target)
+            )
             self._ports.spawn(
                 self._carry(peer, want.ticket, self._cluster.called(record.workload_id), replica)
             )
@@ -75,6 +78,9 @@ class ServiceRelay:
     async def _carry(self, peer: Peer, ticket: int, service: str, replica: Backend) -> None:
         connections, acceptor = self._ports.connections, self._ports.acceptor
         ends = Backend(peer.node_uid, CallerTarget(ticket)), replica
+        if connections.silence.avoids(replica.node_uid, replica.others):
+            peer.send(ConnectRefused(ticket))
+            return
         has_room = all(connections.has_room(end.node_uid, service) for end in ends)
         if not (has_room and acceptor.shares.has_room(service, acceptor.limit)):
             peer.send(ConnectRefused(ticket, is_full=True))

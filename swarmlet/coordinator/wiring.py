@@ -191,7 +191,10 @@ class Wiring:
         self.pairing = PairingService(table, lambda: self.leaf.authority.pin, self.mint, clock, tasks)
         state_writer.on_changed(self.pairing.changed)
         carried = PortConnections(
-            self.members.open_stream, self.members.streams.most_connections, cluster.called
+            self.members.open_stream,
+            self.members.streams.most_connections,
+            cluster.called,
+            self.members.streams.delivery,
         )
         self.publishing = PortProxy(
             cluster, carried, config.options.bind, tasks, LocalAgent(config.directory)

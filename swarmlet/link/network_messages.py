@@ -204,13 +204,15 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
 class ConnectWant(Message, frozen=True, tag="connect-want"):
     """Node to coordinator: a workload of ``app`` connects to a replica on another node.
 
-    The answer is a ``StreamOpen`` to a ``CallerTarget``, or :class:`ConnectRefused`.
+    The answer is a ``StreamOpen`` to a ``CallerTarget``, or :class:`ConnectRefused`. ``has_others`` says that
+    the caller could use a replica on another node, if this one is silent.
     """
 
     ticket: int
     app: str
     assignment_id: str
     port: int
+    has_others: bool = False
 
 
 class ConnectRefused(Message, frozen=True, tag="connect-refused"):

@@ -39,6 +39,9 @@ class Peer(Protocol):
     def drop_stream(self, stream: int, *, gently: bool) -> None:
         """Stop carrying; ``gently`` still writes the bytes that arrived."""
 
+    def set_silent(self, stream: int, *, silent: bool) -> None:
+        """Say whether a stream should end as soon as it awaits an answer."""
+
     def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
         """Queue a frame; return false when there is no room or no connection."""
 
@@ -123,6 +126,11 @@ class NodeStream:
         if refusal is not None:
             raise refusal
         return closed
+
+    def set_silent(self, *, silent: bool) -> None:
+        """Say whether the node is silent; a carried connection then ends as soon as it awaits an answer."""
+        if self._is_carrying:
+            self._peer.set_silent(self._number, silent=silent)
 
     def leave(self) -> None:
         """Stop the stream, because its user here has finished."""

@@ -91,7 +91,7 @@ class Acceptor:
         def accept() -> None:
             try:
                 for _ in range(0 if failed.done() else _ACCEPTS):
-                    self._admit(server.accept()[0], port, serve)
+                    self.admit(server.accept()[0], port, serve)
             except (BlockingIOError, ConnectionAbortedError):
                 pass
             except Exception as failure:  # noqa: BLE001 - the waiting task receives it
@@ -104,7 +104,8 @@ class Acceptor:
             if server.fileno() >= 0:
                 loop.remove_reader(server)
 
-    def _admit(self, client: socket.socket, port: ShareKey, serve: _Serve) -> None:
+    def admit(self, client: socket.socket, port: ShareKey, serve: _Serve) -> None:
+        """Let ``serve`` start a task for an accepted connection, or reset it if its port has no room."""
         if self.shares.is_nearly_full(self.limit):
             text = "a published port is close to its connection limit"
             self._warnings.warn(text, port, open=self.shares.total, most=self.limit)

@@ -136,6 +136,8 @@ class Runner:
         self.coming: Callable[[Iterable[File]], str] = lambda _: ""
         #: Connects to a replica from within its network, or returns ``None``.
         self.dial: Callable[[Assignment, Run, PortTarget], Awaitable[socket.socket | None]] | None = None
+        #: Waits at most some seconds for the connections to a run that this runner does not count.
+        self.drain: Callable[[str, Run, float], Awaitable[None]] | None = None
         #: Ended replicas whose files or containers are still being removed.
         self.removing: set[Key] = set()
 
@@ -157,7 +159,7 @@ class Runner:
                 activity.is_ending = True
                 if activity.run is not None:
                     gentle = isinstance(action, ev.Terminate)
-                    self._spawn(_terminate(activity, activity.run) if gentle else activity.run.kill())
+                    self._spawn(self._terminate(activity, activity.run) if gentle else activity.run.kill())
             case ev.SetTimer(timer=timer, attempt=attempt, delay=delay):
                 self._set_timer(key, activity, timer, attempt, delay)
             case ev.Clean():
@@ -243,6 +245,15 @@ class Runner:
             activity.run, target, activity.spec, lambda: activity.is_ending
         ) as descriptors:
             yield descriptors
+
+    async def _terminate(self, activity: _Activity, run: Run) -> None:
+        """Tell a run to end, after recent connections have had a small part of its grace."""
+        most_s = activity.spec.stop_grace_s / 4
+        if self.drain is not None:
+            await self.drain(activity.assignment.assignment_id, run, most_s)
+        await activity.connections.drain(most_s)
+        if activity.run is run:
+            await run.terminate()
 
     def _node_target(self, target: NodeTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
         if isinstance(target, ImageTarget):
@@ -553,13 +564,6 @@ def _remarks(replica: Replica, last: Exit | None) -> Iterator[str]:
             yield remark
     if steps:
         yield beginning_of(steps[replica.step - 1].name if replica.step else "")
-
-
-async def _terminate(activity: _Activity, run: Run) -> None:
-    """Tell a run to end, after recent connections have had a small part of its grace."""
-    await activity.connections.drain(activity.spec.stop_grace_s / 4)
-    if activity.run is run:
-        await run.terminate()
 
 
 def _stop_health_check(activity: _Activity) -> None:

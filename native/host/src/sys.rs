@@ -9,6 +9,7 @@ mod capabilities;
 mod datagrams;
 mod files;
 mod replies;
+mod tcp;
 
 use std::ffi::CString;
 use std::io;
@@ -21,6 +22,7 @@ pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_p
 pub use datagrams::{receive_datagrams, send_datagrams, Datagram, BATCH};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
 pub use replies::{receive_from, reply, Sender};
+pub use tcp::{delivery, Delivery};
 
 /// Numbers of a child's own descriptors start here, so that none is in the way of 0, 1 and 2.
 const HIGH_DESCRIPTOR: libc::c_int = 10;

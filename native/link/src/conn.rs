@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Write};
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
 use mio::net::TcpStream;
@@ -172,6 +173,7 @@ impl Conn {
     ) -> Self {
         // The limits of this crate are tighter than this one of rustls, which could cut a write in two.
         tls.set_buffer_limit(None);
+        outbox.set_socket(Some(socket.as_raw_fd()));
         Self {
             id,
             slot,

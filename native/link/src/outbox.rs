@@ -1,8 +1,10 @@
 //! The frames that Python has queued for one connection and the engine has not written yet.
 
+use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use swarmlet_core::frame::{self, FrameError, Kind};
+use swarmlet_host::sys::{self, Delivery};
 
 /// The most bytes that wait in a lane.
 pub const HIGH_WATER: usize = 256 * 1024;
@@ -47,6 +49,8 @@ struct Inner {
     data: Queue,
     told: bool,
     closed: bool,
+    /// The socket of the connection, which takes it back before it closes.
+    socket: Option<RawFd>,
 }
 
 #[derive(Debug, Default)]
@@ -141,6 +145,17 @@ impl Outbox {
     /// Refuses further frames; the engine still writes the queued ones.
     pub fn close(&self) {
         self.lock().closed = true;
+    }
+
+    /// Records the socket to which the frames are written, or that it is about to close.
+    pub fn set_socket(&self, socket: Option<RawFd>) {
+        self.lock().socket = socket;
+    }
+
+    /// Returns how well the peer acknowledges what was written.
+    pub fn delivery(&self) -> Option<Delivery> {
+        let inner = self.lock();
+        sys::delivery(inner.socket?).ok()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

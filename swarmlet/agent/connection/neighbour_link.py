@@ -124,6 +124,10 @@ class NeighbourLink:
         """Stop carrying."""
         self._engine.drop_stream(self.connection.number, stream, gently=gently)
 
+    def set_silent(self, stream: int, *, silent: bool) -> None:
+        """Say whether a stream should end as soon as it awaits an answer."""
+        self._engine.set_silent(self.connection.number, stream, silent=silent)
+
     def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
         """Queue a frame; return false when there is no room or no connection."""
         return self.connection.try_send(kind, stream, payload)

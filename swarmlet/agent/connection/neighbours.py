@@ -94,6 +94,11 @@ class Neighbours:
         """Return whether there is a connection with a node."""
         return self._link_to(node_uid) is not None
 
+    def delivery(self, node_uid: str) -> tuple[int, ...] | None:
+        """Return the state of TCP on the connection with a node."""
+        link = self._link_to(node_uid)
+        return None if link is None else self._link.engine.delivery(link.connection.number)
+
     def open_stream(self, node_uid: str, target: PortTarget) -> AbstractAsyncContextManager[NodeStream]:
         """Open a stream to a replica of a node, or raise its refusal."""
         if (link := self._link_to(node_uid)) is None:

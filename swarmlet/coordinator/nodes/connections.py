@@ -133,6 +133,10 @@ class Peer:
         """Stop carrying; ``gently`` still writes the bytes that arrived."""
         self.engine.drop_stream(self.conn, stream, gently=gently)
 
+    def set_silent(self, stream: int, *, silent: bool) -> None:
+        """Say whether a stream should end as soon as it awaits an answer."""
+        self.engine.set_silent(self.conn, stream, silent=silent)
+
     def follow(self, now_ms: int) -> Phase:
         """Update the phase, as the certificate may have expired by ``now_ms`` of the cluster; return it."""
         self.phase = phase_at(self.phase, self.certificate, now_ms)

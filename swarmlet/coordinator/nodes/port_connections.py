@@ -20,6 +20,7 @@ from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.port_shares import PortShares, ShareKey
 from swarmlet.link.proxy_protocol import header_of
 from swarmlet.link.published_sockets import LimitWarnings, prepare
+from swarmlet.link.silence import Others, SilenceWatch
 from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, PortTarget
 from swarmlet.model.text import printable
 
@@ -34,10 +35,11 @@ OpenStream = Callable[[str, AnyTarget], AbstractAsyncContextManager[NodeStream]]
 
 
 class Backend(NamedTuple):
-    """One end of a connection, and its node."""
+    """One end of a connection, its node, and the nodes whose replicas could take its place."""
 
     node_uid: str
     target: ConnectionTarget
+    others: Others = tuple
 
 
 class PortConnections:
@@ -47,6 +49,7 @@ class PortConnections:
         open_stream: Opens a stream to a target on a node.
         limit_of: Returns the most connections of a node; 0 for an agent of ``32b09f17``, which names none.
         name_of: Returns the name of a node.
+        delivery_of: Returns the state of TCP on the connection of a node.
     """
 
     def __init__(
@@ -54,7 +57,9 @@ class PortConnections:
         open_stream: OpenStream,
         limit_of: Callable[[str], int] = lambda _node_uid: 0,
         name_of: Callable[[str], str] = str,
+        delivery_of: Callable[[str], tuple[int, ...] | None] = lambda _node_uid: None,
     ) -> None:
+        self.silence = SilenceWatch(delivery_of)
         self.open_stream = open_stream
         self.limit_of = limit_of
         self._name_of = name_of
@@ -134,7 +139,7 @@ class PortConnections:
         every, again = tee(backends)
         chosen = [*islice((backend for backend in every if self.has_room(backend.node_uid, port)), TRIES)]
         if chosen or not any(again):
-            return chosen
+            return sorted(chosen, key=lambda backend: self.silence.is_silent(backend.node_uid))
         self._warnings.refuse(client, port, "its nodes")
         return None
 
@@ -163,8 +168,10 @@ class PortConnections:
         with self._counted(end.node_uid, port) as opening:
             async with contextlib.AsyncExitStack() as stack:
                 async with opening:
-                    node_stream = await stack.enter_async_context(self.open_stream(*end))
-                yield node_stream
+                    self.silence.watch(end.node_uid)
+                    node_stream = await stack.enter_async_context(self.open_stream(end.node_uid, end.target))
+                with self.silence.guarding(end.node_uid, node_stream, end.others):
+                    yield node_stream
 
     @contextlib.contextmanager
     def _counted(self, node_uid: str, port: ShareKey) -> Iterator[asyncio.Semaphore]:

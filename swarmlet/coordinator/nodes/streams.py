@@ -139,6 +139,11 @@ class Streams:
         peer = self._peers.get(node_uid)
         return 0 if peer is None else peer.most_connections
 
+    def delivery(self, node_uid: str) -> tuple[int, ...] | None:
+        """Return the state of TCP on the connection of a node."""
+        peer = self._peers.get(node_uid)
+        return None if peer is None else peer.engine.delivery(peer.conn)
+
     def name_of(self, node_uid: str) -> str:
         """Return the name of a node, for errors."""
         node = self._cluster.nodes.get(node_uid)

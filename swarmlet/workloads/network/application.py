@@ -14,6 +14,7 @@ from swarmlet.link import netlink
 from swarmlet.link.happy_eyeballs import PAUSE_S
 from swarmlet.link.network_messages import Member
 from swarmlet.link.published_sockets import BACKLOG, reset
+from swarmlet.link.splice import Shortcut
 from swarmlet.model.digest import sha256
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.networks import ApplicationNetworks
@@ -22,6 +23,7 @@ from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import MIRROR, OpenPorts, ServicePort, allocated, with_first_number
 from swarmlet.workloads.network.external_names import ExternalNames
 from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.service_listener import ServiceListener
 from swarmlet.workloads.network.table import Table, is_foreign
 
 #: The first and the longest pause after a failure, in seconds.
@@ -59,7 +61,11 @@ class ApplicationAddresses:
         self._containers = range(0)
         #: The ids of the workloads at each address of the network.
         self.callers: Mapping[str, set[str]] = {}
-        self._listeners: dict[tuple[ServicePort, str], asyncio.Task[None]] = {}
+        self._listeners: dict[tuple[ServicePort, str], ServiceListener] = {}
+        #: The address of each replica that accepts connections, by the id of its assignment.
+        self.replicas: dict[str, str] = {}
+        #: The name of the helper's network in the native thread.
+        self._network = 0
         self._listening = asyncio.Lock()
         self._repair: asyncio.Task[None] | None = None
         self._pause_s = RETRY_S[0]
@@ -110,11 +116,12 @@ class ApplicationAddresses:
     def shut(self) -> None:
         """Stop listening; open connections go on."""
         while self._listeners:
-            self._listeners.popitem()[1].cancel()
+            self._listeners.popitem()[1].close()
 
     def close(self) -> None:
         """Let go of the helper, which keeps the addresses, so that connections are refused at once."""
         self._is_closed = True
+        self.shut()
         if self.helper is not None:
             self.helper.close()
 
@@ -170,6 +177,7 @@ class ApplicationAddresses:
             name = networks.name_of(self._app)
             endpoint = networks.endpoint(self._app, await networks.address(self._app, None))
             self.helper = helpers.earlier(name) or await helpers.in_network(name, endpoint)
+            self._network = self._parts.forwarder.splices.new_key()
             self.helper.ended.add_done_callback(self._lost)
             if self._is_closed:
                 self.close()
@@ -201,7 +209,7 @@ class ApplicationAddresses:
         async with self._listening:
             wanted = self._wanted()
             for place in self._listeners.keys() - wanted:
-                self._listeners.pop(place).cancel()
+                self._listeners.pop(place).close()
             for port, address in wanted - self._listeners.keys():
                 if (helper := self.helper) is not None:
                     self._open(port, address, helper, await helper.tcp_socket())
@@ -212,11 +220,30 @@ class ApplicationAddresses:
             server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             server.bind((address, port.port))
             server.listen(BACKLOG)
-            if helper is self.helper:
-                accepting = self._parts.forwarder.accept(server, port.service, partial(self._serve, port))
-                self._listeners[port, address] = self._parts.spawn(accepting)
-                self._listeners[port, address].add_done_callback(lambda _: server.close())
+            if helper is self.helper and not self._is_closed:
+                parts, serve = self._parts, partial(self._serve, port)
+                listener = ServiceListener(server, port.service, serve, helper, parts.forwarder, parts.spawn)
+                self._listeners[port, address] = listener
                 unfinished.pop_all()
+                listener.follow(self._shortcut(port))
+
+    def follow_replicas(self) -> None:
+        """Tell the native thread who may connect now, and to which replicas of this node."""
+        for (port, _), listener in self._listeners.items():
+            listener.follow(self._shortcut(port))
+
+    def _shortcut(self, port: ServicePort) -> Shortcut | None:
+        """Return the rules for a port whose replicas on this node are all in this network."""
+        table = self._parts.table
+        route = table.route(self._app, port.service) if self.replicas else None
+        here = self._parts.forwarder.here(route, port.port) if route else ()
+        if not here or any(name not in self.replicas for name, _ in here):
+            return None
+        allowed = table.callers(self._app, port.service)
+        callers = [source for source, ids in self.callers.items() if allowed is None or ids <= allowed]
+        mirrors = (with_first_number(source, MIRROR) for source in callers)
+        targets = tuple((self.replicas[name], number) for name, number in here)
+        return Shortcut(self._network, (*callers, *mirrors), targets)
 
     async def _serve(self, port: ServicePort, client: socket.socket) -> None:
         with contextlib.suppress(OSError):

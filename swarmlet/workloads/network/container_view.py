@@ -35,7 +35,7 @@ class ContainerView:
         self._run = run
         self._parts = parts
         self._holder = run.network_of or run.container_id
-        self._is_closed = False
+        self._is_closed = self.is_ending = False
         #: The container's address in each network; ``None`` until that is known.
         self.addresses: dict[str, str] | None = None
         self.sockets: SocketTable | None = None

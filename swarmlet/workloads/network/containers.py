@@ -24,8 +24,10 @@ from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses, Parts
 from swarmlet.workloads.network.container_view import VISITED, ContainerView
 from swarmlet.workloads.network.table import is_own
+from swarmlet.workloads.streams.open_connections import RECENT_S
 from swarmlet.workloads.streams.stream_router import connected
 
+_DRAIN_LOOK_S: Final = 0.02
 _BRIDGED: Final = "the agent's own container needs  --network host"
 _EARLY: Final = (
     "the container started before service names were set up; to fix that, run  stratoswarm restart"
@@ -112,6 +114,7 @@ class ContainerAddresses:
     def follow(self, running: Iterable[tuple[Member, Assignment, Run, bool]]) -> None:
         """Follow the table for the running containers; the last value says whether one runs for long."""
         table, callers = self._parts.table, defaultdict[str, dict[str, set[str]]](dict)
+        replicas = defaultdict[str, dict[str, str]](dict)
         for member, assignment, run, lasts in running:
             view, application = self.view(run), self._application(member.app)
             routes = table.routes_of(member)
@@ -121,6 +124,8 @@ class ContainerAddresses:
             if address := self._address(member, view):
                 view.external_names.update(name for one in routes if one.external for name in one.names)
                 callers[member.app].setdefault(address, set()).add(member.workload_id)
+                if not view.is_ending:
+                    replicas[member.app][assignment.assignment_id] = address
                 application.follow()
                 names = self._names(member, assignment, address)
                 # A name moves when its network is created again with another subnet.
@@ -128,9 +133,24 @@ class ContainerAddresses:
                 ours = (name for name in names if name.lower() not in given)
                 view.write_names(names, {*application.addresses.values(), *ours})
         for app, application in self._applications.items():
-            application.callers = callers[app]
+            application.callers, application.replicas = callers[app], replicas[app]
+            application.follow_replicas()
         for app in (self._applications.keys() | table.addresses.keys()) - table.routes.keys():
             self._shut(app)
+
+    async def drain(self, assignment_id: str, run: Run, most_s: float) -> None:
+        """Take a container that is about to stop from the shortcuts, and wait for recent connections."""
+        if run not in self._views:
+            return
+        self._views[run].is_ending = True
+        for application in self._applications.values():
+            if application.replicas.pop(assignment_id, None):
+                application.follow_replicas()
+        addresses = [*filter(None, (self._views[run].addresses or {}).values())]
+        for _ in range(int(min(most_s, RECENT_S) / _DRAIN_LOOK_S)):
+            if not any(self._parts.forwarder.splices.has_recent(one, RECENT_S) for one in addresses):
+                break
+            await asyncio.sleep(_DRAIN_LOOK_S)
 
     def view(self, run: Run) -> ContainerView:
         """Return the view of a container, which closes with it."""

@@ -22,6 +22,7 @@ from swarmlet.link.network_messages import Backend, Endpoint, NodePort, Route, r
 from swarmlet.link.port_shares import ShareKey
 from swarmlet.link.proxy_protocol import header_of, visitor_of
 from swarmlet.link.published_sockets import Acceptor, prepare, reset
+from swarmlet.link.silence import Others, SilenceWatch
 from swarmlet.link.splice import Splices
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import PortTarget, ReplicaTarget
@@ -57,8 +58,10 @@ class Forwarder:
         self.unready: Replicas = {}
         self.relayed = Relayed()
         self.direct: Direct | None = None
-        self.splices = Splices()
         limit = min(MOST_CONNECTIONS, most_connections() // 2)  # each may have two sockets
+        # These have no share, and use a part of the open files that connections leave to other work.
+        self.splices = Splices(most_by_shortcuts=limit // 8)
+        self._silence = SilenceWatch(lambda node_uid: self.direct.delivery(node_uid) if self.direct else None)
         self._acceptor = Acceptor(limit, logger, "this node")
         self._turns = Counter[Hashable]()
         self._shunned_until: dict[str, float] = {}
@@ -72,6 +75,10 @@ class Forwarder:
                 await self._acceptor.run(server, share, lambda client: self._spawn(serve(client)))
             except OSError:  # no descriptor is left
                 await asyncio.sleep(PAUSE_S)
+
+    def admit(self, client: socket.socket, share: ShareKey, serve: Serve) -> None:
+        """Let ``serve`` handle a connection that the native thread has accepted."""
+        self._acceptor.admit(client, share, lambda client: self._spawn(serve(client)))
 
     def is_full(self, share: ShareKey) -> bool:
         """Return whether a service or a port has its share of this node's connections."""
@@ -97,6 +104,11 @@ class Forwarder:
         """
         declared = set[int]() if route.cluster_ip else {*route.declared[:_MOST_EXPECTED]}
         return declared if len(declared) > 1 and declared & self.served(route) else set()
+
+    def here(self, route: Route, port: int) -> list[tuple[str, int]]:
+        """Return the replicas of this node that serve a port of a route, each with its own port."""
+        backends = ((backend, backend.target_of(port)) for backend in route.backends)
+        return [(name, to) for one, to in backends for name, ports in self._own(one).items() if to in ports]
 
     def _own(self, backend: Backend) -> Mapping[str, tuple[int, ...]]:
         """Return the replicas of this node that count for a backend, with their ports."""
@@ -146,22 +158,28 @@ class Forwarder:
 
     def _ways(self, client: socket.socket, route: Route, port: int, full: set[str]) -> Iterator[Attempt]:
         backends = [(backend, backend.target_of(port)) for backend in route.backends]
-        here = [(name, to) for one, to in backends for name, ports in self._own(one).items() if to in ports]
-        for assignment_id, to in self._in_turn((route.service, port, "here"), here):
+        for assignment_id, to in self._in_turn((route.service, port, "here"), self.here(route, port)):
             yield partial(self._here, client, PortTarget(assignment_id, to, by_name=True), b"")
         now = asyncio.get_running_loop().time()
         others = [
             (one, to) for backend, to in backends for one in backend.endpoints if to in (one.ports or ())
         ]
         others = self._in_turn((route.service, port), others)
-        for endpoint, to in sorted(
-            others, key=lambda one: self._shunned_until.get(one[0].node_uid, 0.0) > now
-        ):
+        for endpoint, to in sorted(others, key=lambda one: self._is_shunned(one[0].node_uid, now)):
             target = PortTarget(endpoint.assignment_id, to, by_name=True)
             if self.direct is not None and self._is_direct(endpoint):
-                yield partial(self._directly, self.direct, client, endpoint.node_uid, target)
+                nodes = partial(self._nodes_of, route)
+                yield partial(self._directly, self.direct, client, endpoint.node_uid, target, nodes)
             if self.relayed.send and endpoint.node_uid not in full:
-                yield partial(self._relayed, client, route.app, endpoint.node_uid, target, full)
+                yield partial(self._relayed, client, route, endpoint.node_uid, target, full)
+
+    def _is_shunned(self, node_uid: str, now: float) -> bool:
+        return self._silence.is_silent(node_uid) or self._shunned_until.get(node_uid, 0.0) > now
+
+    def _nodes_of(self, route: Route) -> list[str]:
+        """Return the other nodes to which a route leads now."""
+        backends = (self._table.route(route.app, route.service) or route).backends
+        return [one.node_uid for backend in backends for one in backend.endpoints if one.ports]
 
     def _in_turn(self, key: Hashable, replicas: list[_T]) -> list[_T]:
         if len(replicas) < 2:
@@ -188,30 +206,34 @@ class Forwarder:
                 replica.copied()
                 await ended
 
-    async def _directly(
+    async def _directly(  # noqa: PLR0913, PLR0917 - the parts of one attempt
         self,
         direct: Direct,
         client: socket.socket,
         node_uid: str,
         target: PortTarget,
+        others: Others,
         accepted: Callable[[], None],
     ) -> None:
+        self._silence.watch(node_uid)
         with contextlib.suppress(SwarmletError), self._shunned_if_slow(node_uid):
             async with direct.open_stream(node_uid, target) as stream:
                 accepted()
-                await stream.take_over(client)
+                with self._silence.guarding(node_uid, stream, others):
+                    await stream.take_over(client)
 
     async def _relayed(  # noqa: PLR0913, PLR0917 - the parts of one attempt
         self,
         client: socket.socket,
-        app: str,
+        route: Route,
         node_uid: str,
         target: PortTarget,
         full: set[str],
         accepted: Callable[[], None],
     ) -> None:
+        has_others = any(other != node_uid for other in self._nodes_of(route))
         with self._shunned_if_slow(node_uid):
-            refusal = await self.relayed.carry(client, app, target, accepted)
+            refusal = await self.relayed.carry(client, route.app, target, accepted, has_others=has_others)
         if refusal is not None and refusal.is_full:
             full.add(node_uid)
 

@@ -202,6 +202,7 @@ class NodeNetwork:
             helpers = SocketHelpers(engine, parts.settings.node, parts.settings.data_dir)
             own = self.table, self._open_ports, self.forwarder, self._external, parts.spawn, self._is_due.set
             self._containers = ContainerAddresses(Parts(engine, networks, helpers, *own))
+            parts.runner.drain = self._containers.drain
         return self._containers
 
     # ---- looks

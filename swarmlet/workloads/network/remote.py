@@ -41,6 +41,9 @@ class Direct(Protocol):
     def reaches(self, node_uid: str) -> bool:
         """Return whether there is a connection with a node."""
 
+    def delivery(self, node_uid: str) -> tuple[int, ...] | None:
+        """Return the state of TCP on the connection with a node."""
+
     def open_stream(self, node_uid: str, target: PortTarget) -> AbstractAsyncContextManager[NodeStream]:
         """Open a stream to a replica of a node, or raise its refusal."""
 
@@ -69,7 +72,13 @@ class Relayed:
             self.refused(ConnectRefused(number))
 
     async def carry(
-        self, client: socket.socket, app: str, target: PortTarget, accepted: Callable[[], None]
+        self,
+        client: socket.socket,
+        app: str,
+        target: PortTarget,
+        accepted: Callable[[], None],
+        *,
+        has_others: bool = False,
     ) -> ConnectRefused | None:
         """Carry a connection to its end, or return the refusal; call ``accepted`` before the first byte."""
         number, future = next(self._numbers), asyncio.get_running_loop().create_future
@@ -77,7 +86,7 @@ class Relayed:
             return ConnectRefused(number)
         ticket = self._tickets[number] = _Ticket(future(), future(), future())
         try:
-            await self.send(ConnectWant(number, app, target.assignment_id, target.port or 0))
+            await self.send(ConnectWant(number, app, target.assignment_id, target.port or 0, has_others))
             if (refusal := await ticket.refusal) is None and not ticket.ended.done():
                 accepted()
                 _settle(ticket.client, client)

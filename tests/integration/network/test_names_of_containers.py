@@ -128,6 +128,7 @@ def test_no_request_fails_while_a_service_on_another_node_is_updated_and_moved(c
         try:
             deploy("right", 2)
             deploy("left", 2)
+            deploy("left", 3)  # the native thread chooses among the replicas of the caller's node
             until_answer(cluster, "web", "store", "store left")
         finally:
             inside(cluster, "web", "sleep 1; touch /tmp/over")

@@ -36,6 +36,9 @@ async def serve(reader, writer):
             await asyncio.gather(copy(reader, other[1]), copy(other[0], writer))
         elif verb == "get":
             writer.write(os.environ.get(word, "").encode())
+        elif verb == "greet":
+            writer.write(os.environ["SWARM_NODE_NAME"].encode())
+            await copy(reader, writer)
         elif verb == "break":
             writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\\1" + bytes(7))
             writer.write(b"part ")

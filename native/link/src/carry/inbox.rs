@@ -21,6 +21,8 @@ pub(super) enum Word {
     End(Key, Errno),
     /// The peer has ended the stream: read nothing more, and end once all received bytes are written.
     Finish(Key),
+    /// Whether the peer of a stream is silent, and its reader should not wait for it.
+    Silent(Key, bool),
     /// A connection has room again.
     Drained(u64),
 }
@@ -97,6 +99,10 @@ impl Inbox {
             self.say(inner, Word::End(key, Errno::CANCELED));
         }
         is_open
+    }
+
+    pub(super) fn set_silent(&self, key: Key, is_silent: bool) {
+        self.say(self.lock(), Word::Silent(key, is_silent));
     }
 
     pub(super) fn drained(&self, conn: u64) {

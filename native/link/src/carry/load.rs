@@ -129,6 +129,10 @@ pub(super) struct Load {
     ends_with_source: bool,
     /// Whether a failure of its socket has still to end the stream.
     pub ends_with_error: bool,
+    /// Whether the peer is silent; the stream then ends as soon as it awaits an answer.
+    pub is_silent: bool,
+    /// Whether bytes were sent since the last ones arrived.
+    awaits_answer: bool,
     source: Option<Source>,
     sink: Option<Sink>,
 }
@@ -157,6 +161,8 @@ impl Load {
             promised: owed,
             ends_with_source: carriage.ends_with_source,
             ends_with_error: carriage.ends_with_error,
+            is_silent: false,
+            awaits_answer: false,
             source: source.map(|end| Source {
                 end,
                 held: None,
@@ -210,6 +216,7 @@ impl Load {
 
     /// Queues received bytes for the sink; empty `data` is the end.
     pub fn take(&mut self, data: Box<[u8]>) {
+        (self.awaits_answer, self.is_silent) = (false, false);
         if let Some(sink) = &mut self.sink {
             if data.is_empty() {
                 (sink.is_last, sink.is_partial) = (true, false);
@@ -251,6 +258,9 @@ impl Load {
         let more_to_write = self.write(spare)?;
         self.settle(shared, inbox)?;
         let more_to_read = self.read(shared, buffer)?;
+        if self.is_silent && self.awaits_answer {
+            return Err(Errno::TIMEDOUT.into());
+        }
         Ok(more_to_write || more_to_read)
     }
 
@@ -281,6 +291,10 @@ impl Load {
                     }
                 }
             };
+            self.awaits_answer |= !data.is_empty();
+            if self.is_silent && self.awaits_answer {
+                return Ok(false); // a request that was never sent cannot run twice
+            }
             let mut rest = data;
             loop {
                 let (frame, after) = rest.split_at_checked(CHUNK).unwrap_or((rest, &[]));

@@ -17,6 +17,7 @@ use mio::{Events, Poll, Token, Waker};
 use rustix::io::Errno;
 use socket2::SockRef;
 use swarmlet_core::frame::Frame;
+use swarmlet_host::sys::Delivery;
 
 use crate::ending::describe;
 use crate::engine::{Engine, EngineError};
@@ -149,6 +150,19 @@ impl Engine {
             carriers.others.begin(load);
         }
         Ok(())
+    }
+
+    /// Returns how well the peer of a connection acknowledges what it is sent; `None` when the connection is gone.
+    pub fn delivery(&self, conn: u64) -> Option<Delivery> {
+        let outbox = self.shared.outboxes().get(&conn).cloned();
+        outbox?.delivery()
+    }
+
+    /// Marks the peer of a carried socket as silent or not. While it is, the stream ends as soon as it awaits an answer.
+    pub fn set_silent(&self, conn: u64, stream: u16, is_silent: bool) {
+        let connections = &self.shared.carriers.connections;
+        connections.set_silent((conn, stream), is_silent);
+        self.shared.mailbox.wake();
     }
 
     /// Stops carrying a stream; when `gently`, received bytes are written first.

@@ -117,6 +117,7 @@ impl Porter {
             Word::Begin(load) => self.begin(*load, registry),
             Word::Data(key, data) => self.with(key, |load| load.take(data)),
             Word::Credit(key, count) => self.with(key, |load| load.grant(count)),
+            Word::Silent(key, is_silent) => self.with(key, |load| load.is_silent = is_silent),
             Word::Finish(key) => self.with(key, Load::finish),
             Word::End(key, why) => self.end(key, why.raw_os_error()),
             Word::Drained(conn) => {

@@ -275,6 +275,7 @@ impl Driver {
         if self.by_id.remove(&conn.id).is_none() {
             return;
         }
+        conn.outbox.set_socket(None);
         // Closing the socket takes it out of the poll too.
         let _: io::Result<()> = self.poll.registry().deregister(&mut conn.socket);
         self.shared.outboxes().remove(&conn.id);

@@ -12,6 +12,7 @@ from swarmlet.workloads.network import application
 from swarmlet.workloads.network.addresses import OpenPorts, ServicePort
 from swarmlet.workloads.network.application import ApplicationAddresses, Parts
 from swarmlet.workloads.network.external_names import ExternalNames
+from swarmlet.workloads.network.forwarder import Forwarder
 from tests.unit.workloads.network.samples import MINE, WEB, route, table_of
 
 
@@ -55,6 +56,15 @@ async def test_only_containers_of_the_network_connect_and_none_that_is_barred(
 ) -> None:
     ports = (ServicePort("shop", name, 80) for name in ("cache", "db", "gone"))
     assert [port.service for port in ports if await addresses._may_use(port, source)] == services
+
+
+async def test_the_native_thread_gets_only_callers_that_python_would_let_in(addresses) -> None:
+    forwarder = Forwarder(addresses._parts.table, None, None)
+    addresses._parts, port = addresses._parts._replace(forwarder=forwarder), ServicePort("shop", "db", 80)
+    forwarder.ready["db"], addresses.replicas = {"db.0.1": (80,)}, {"db.0.1": "10.0.0.9"}
+    assert addresses._shortcut(port)[1:] == (("10.0.0.2", "248.0.0.2"), (("10.0.0.9", 80),))
+    forwarder.ready["db"]["db.1.1"] = (80,)  # a process, or a container of another network
+    assert addresses._shortcut(port) is None
 
 
 async def test_a_connection_waits_until_its_new_container_is_known(addresses) -> None:

@@ -169,7 +169,7 @@ async def test_a_direct_connection_comes_before_the_coordinator_and_serves_witho
             raise error(Code.WORKLOAD_NOT_FOUND, **GONE)
         yield SimpleNamespace(take_over=take_over)
 
-    node.forwarder.direct = SimpleNamespace(reaches="near".__eq__, open_stream=open_stream)
+    node.forwarder.direct = SimpleNamespace(reaches="near".__eq__, open_stream=open_stream, delivery={}.get)
     db = node.table.route("shop", "db")
     assert (await node.call(), node.asked, node.forwarder.served(db)) == ("directly", [], {80, 81})
     node.faults["direct"] = "refuses"
