@@ -46,7 +46,7 @@ site: setup ## Build the manual into build/site; a broken link fails it
 bench: ## Measure the programs and the image, with peers in the same run; writes docs/benchmarks.md
 	@SWARMLET_PROFILE=release scripts/setup.sh
 	@scripts/programs.sh here
-	eval "$$(scripts/restic.sh)" && $(VENV)/python -m tests.bench
+	eval "$$(scripts/caddy.sh && scripts/restic.sh)" && $(VENV)/python -m tests.bench
 
 sim: setup ## Replay one simulation: make sim SEED=123
 	PYTHONHASHSEED=0 $(VENV)/python -m pytest -q tests/sim --seed $(or $(SEED),0)

@@ -39,6 +39,7 @@ NAMES = (
     "streams",
     "backups",
     "names",
+    "outages",
     "pulls",
     "heartbeats",
     "nodes",

@@ -126,7 +126,7 @@ def _on_one_node(plan: Plan, scene: _Scene) -> Iterator[Figure]:
     ours = scene.asker(scene.service_address("here"))
     measures = (
         ("throughput", "MB/s", 0.9, lambda ask: ask(_BYTES)[0] * _BYTES / MB),
-        ("new connections", "1/s", 0.9, lambda ask: ask(1, 1, _CONNECTING_MS)[0]),
+        ("new connections", "1/s", 1, lambda ask: ask(1, 1, _CONNECTING_MS)[0]),
         ("round trip", "us", 1.2, lambda ask: 1e6 / _QUESTIONS / ask(1, _QUESTIONS)[0]),
     )
     with _nginx(plan, scene) as peer:

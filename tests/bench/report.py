@@ -23,6 +23,9 @@ than 10%. The *bar* is the target that the design sets, and every missed target 
 """
 #: The beginnings of the figures that people ask for first.
 FIRST = (
+    "outage after a power cut, at a domain",
+    "outage after the coordinator is back",
+    "outage after an agent is killed",
     "swarmlet join, process start",
     "stratoswarm ps",
     "submit to running",

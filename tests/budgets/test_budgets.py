@@ -1,4 +1,4 @@
-"""A task, a join, a heartbeat and ``ps`` stay as cheap as they are. No test here reads a clock.
+"""A task, a join, a heartbeat, a connection and ``ps`` stay as cheap as they are. No test reads a clock.
 
 Most budgets are a fifth or more above today's count; system calls have most room: they depend on the machine.
 A test prints its counts. Lower a budget after a gain. Before you raise one, measure with ``make bench``.
@@ -6,8 +6,10 @@ A test prints its counts. Lower a budget after a gain. Before you raise one, mea
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +18,7 @@ from typing import NamedTuple
 import pytest
 
 from swarmlet.client.transport import Transport
-from swarmlet.model.spec import Mode
+from swarmlet.model.spec import Mode, Port
 from swarmlet.model.states import FINISHED
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import Kind
@@ -40,6 +42,8 @@ BUDGETS = {
     "a join, on its device": Counts(calls=270_000, system_calls=8_500, files=8, syncs=7, modules=420),
     "a join, on the coordinator": Counts(calls=2_300, system_calls=200, syncs=2),
     "a heartbeat, on the coordinator": Counts(calls=3, system_calls=6),
+    "a connection, on its node": Counts(calls=400, system_calls=55),
+    "a connection, on the coordinator": Counts(calls=570, system_calls=60),
     "ps": Counts(calls=78_000, system_calls=2_500, modules=120),
 }
 _AGENT, _ADMIN = "swarmlet.start:swarmlet", "swarmlet.start:stratoswarm"
@@ -48,6 +52,13 @@ _DEADLINE_S = 120.0
 _USER_RECORDS = Counts(calls=500, system_calls=50, files=6)
 #: Programs may keep their bytecode, and look for no container engine.
 _ENV = {"PYTHONDONTWRITEBYTECODE": "", "SWARM_DOCKER_HOST": "off"}
+_GREETER = """
+import os, socket
+server = socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"])))
+while True:
+    with server.accept()[0] as client:
+        client.send(b"hello")
+"""
 
 
 class Counted(NamedTuple):
@@ -178,6 +189,27 @@ def test_a_task_costs_the_coordinator_no_more_when_many_others_wait(scene: Scene
 def test_ps_keeps_its_budget(scene: Scene) -> None:
     words = "ps", "--data-dir", str(scene.world.cluster_dir)
     check({"ps": least(run_command(scene, _ADMIN, *words) for _ in range(2))})
+
+
+def test_a_connection_to_a_published_port_keeps_its_budget(scene: Scene) -> None:
+    def answered() -> bool:
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 30) as connection:
+            return connection.recv(9, socket.MSG_WAITALL) == b"hello"
+        return False
+
+    port, tries = free_port(), []
+    command, ports = ("/usr/bin/python3", "-c", _GREETER), (Port(publish=port),)
+    request = SubmitRequest(kind=Kind.PROCESS, command=command, mode=Mode.SERVICE, ports=ports)
+    path = f"/v1/workloads/{scene.admin.change(WorkloadView, 'POST', '/v1/workloads', request).workload_id}"
+    eventually(answered, "an answer", _DEADLINE_S)
+    for _ in range(3):
+        scene.agent.take(), scene.coordinator.take()
+        assert all(answered() for _ in range(30))
+        tries.append((scene.agent.take().each(30), scene.coordinator.take().each(30)))
+    scene.admin.change(WorkloadView, "POST", f"{path}/stop")
+    until_ended(scene, path)
+    on_node, on_coordinator = map(least, zip(*tries, strict=True))
+    check({"a connection, on its node": on_node, "a connection, on the coordinator": on_coordinator})
 
 
 def test_a_join_keeps_its_budget_on_the_device(scene: Scene) -> None:
