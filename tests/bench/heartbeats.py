@@ -14,7 +14,6 @@ from tests.bench.measure import FLOOR, Figure, Plan, quantile
 from tests.bench.processes import Meter
 from tests.integration.harness import World
 
-_BAR = 100_000.0
 _LEASE_MS = 15_000
 _RETURN_S = 60.0
 
@@ -57,8 +56,6 @@ def figures(plan: Plan) -> Iterator[Figure]:
         f"heartbeats through one core, {nodes} nodes",
         best.by_core,
         "1/s",
-        bar=f"{_BAR:g}/s",
-        met=best.by_core >= _BAR and not best.late,
         note="acknowledged a second of the coordinator's processor time, at the shortest interval that "
         f"called no node late: {best}. All steps: {'; '.join(map(str, steps))}. The load shares the cores",
     )

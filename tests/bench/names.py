@@ -28,7 +28,7 @@ _STREAM_MODULE = Path("/usr/lib/nginx/modules/ngx_stream_module.so")
 _BYTES, _QUESTIONS = 20_000_000, 1000
 #: A closed connection keeps its port for a minute; longer rounds would measure the search for a free one.
 _CONNECTING_MS = 30
-_BETWEEN_BAR_MB, _CONNECTION_BAR_MS, _MEMORY_BAR_MB = 100.0, 0.5, 2.0
+_BETWEEN_BAR_MB, _CONNECTION_BAR_MS, _MEMORY_BAR_MB = 100.0, 0.3, 2.0
 #: The node of each workload. ``near`` has a port for other nodes; the workload of ``plain`` has no names.
 _PLACES = {
     "caller": "own",

@@ -12,7 +12,7 @@ from tests.bench import cluster, processes
 from tests.bench.crowd import Device
 from tests.bench.measure import FLOOR, Figure, Plan, quantile, spread
 
-_BAR = 600.0
+_BAR, _OF_FLOOR = 600.0, 0.7
 _DEADLINE_S = 90.0
 
 
@@ -48,16 +48,20 @@ def figures(plan: Plan) -> Iterator[Figure]:
         f"until the last certificate was received, while the admitted were already coming back with theirs; "
         f"p99 {statistics.median(one.p99_s for one in rounds):.2f} s",
     )
-    yield _rate(
+    ready = _rate(
         f"{count} joins at once: accepting work",
         [one.ready for one in rounds],
         "until the last device was connected with its certificate and had its desired state; "
         f"p99 {statistics.median(one.ready_p99_s for one in rounds):.2f} s; "
         f"{cpu:.1f} ms of the coordinator's processor time each",
     )
+    ready.peer, ready.peer_value = "its floor", statistics.median(one.floor for one in rounds)
+    ready.ratio = statistics.median(one.ready / one.floor for one in rounds)
+    ready.bar, ready.met = f"{_OF_FLOOR:g}x", ready.ratio >= _OF_FLOOR
+    yield ready
     yield Figure(
         f"{FLOOR}{count} joins at once, the devices and TLS alone",
-        statistics.median(one.floor for one in rounds),
+        ready.peer_value,
         "1/s",
         note="all cores by the processor time of the devices, which share them, and of the coordinator's "
         "native thread: without any check of a token, certificate or record",

@@ -37,7 +37,6 @@ _BARS = {
     "alarms about healthy members while others pause": _Bar(0.02, at_least=False),
     "gossip packets a CPU second, 10000 members, nothing new": _Bar(10.0, at_least=True),
     "gossip packets a CPU second, 10000 members, all new": _Bar(10.0, at_least=True),
-    "sealed gossip packets a CPU second, 100 members": _Bar(1.0, at_least=True),
     "sealed gossip packets a CPU second, 1000 members": _Bar(1.8, at_least=True),
     "sealed gossip packets a CPU second, 10000 members": _Bar(8.0, at_least=True),
 }

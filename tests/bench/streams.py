@@ -21,7 +21,7 @@ from tests.fakes.pki import Authority
 from tests.integration.harness import World, eventually, free_port
 
 _BYTES = 100_000_000
-_FILE_BAR = 0.8
+_FILE_BAR = 1.0
 _NO_PEER = "no sshd is installed: apt-get install openssh-server"
 #: Answers each connection with as many bytes as it is asked for.
 _SOURCE = """

@@ -17,7 +17,7 @@ from tests.bench.measure import FLOOR, Figure, Plan, compared, is_settled, sprea
 from tests.integration.harness import World
 
 _AGENTS = 2
-_BAR = 1.2
+_BAR = 0.9
 _PEER = "Dask, a subprocess each"
 
 

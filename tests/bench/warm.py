@@ -14,7 +14,7 @@ from tests.bench.crowd import Crowd
 from tests.bench.docker_swarm import UnavailableError, join_times
 from tests.bench.measure import FLOOR, Figure, Plan, spread, synced
 
-_BAR = 0.2
+_BAR = 0.25
 _PEER = "docker swarm join"
 #: Syncs that a join waits for on the device.
 _SYNCS = 7
