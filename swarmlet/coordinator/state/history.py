@@ -78,11 +78,18 @@ class _Series:
         return _unpack(self.packed[self.place(step_number)])
 
     def halved(self) -> _Series:
-        """Return a series over the same time with half as many values."""
-        series = _Series(self.step * 2, self.length // 2)
-        newest = self.last // 2
-        for step_number in range(max(1, newest - series.length + 1), newest + 1):
-            series.put(step_number, mean(self.read(2 * step_number, 2 * step_number + 1)))
+        """Return a series over the same time with every second value.
+
+        It only copies slices: the series of more than a thousand nodes are halved at once, on the event loop.
+        """
+        series, width = _Series(self.step * 2, self.length // 2), len(_NOTHING)
+        series.last, kept = self.last // 2, series.packed
+        end = self.place(self.last).stop
+        pairs = (self.packed[end:] + self.packed[:end])[-2 * len(kept) :]  # the oldest first
+        for column in range(width):
+            kept[column::width] = pairs[width + column :: 2 * width]
+        end = series.place(series.last).stop
+        series.packed = kept[-end:] + kept[:-end]
         return series
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.coordinator.state.history import BUDGET, History, Values, mean
+from swarmlet.coordinator.state.history import BUDGET, History, Values, _Series, mean
 from swarmlet.model.health import Reading
 
 _SIZES = st.integers(0, 2**45)
@@ -80,6 +80,17 @@ def test_with_more_nodes_there_are_fewer_values_and_the_memory_stays_the_same() 
     assert [one.cpu_permille for one in values] == [
         (first + at * step) // 1200 % 2 * 1000 for at in range(len(values))
     ]
+
+
+@pytest.mark.parametrize("length", [8, 45])
+@pytest.mark.parametrize("last", range(100, 109))
+def test_a_halved_series_has_every_second_value_at_its_time(length: int, last: int) -> None:
+    series = _Series(10, length)
+    for number in range(1, last + 1):
+        series.put(number, Values(number, 2 * number))
+    numbers = range(last // 2 - length // 2 + 1, last // 2 + 1)
+    halved = series.halved().read(numbers[0], numbers[-1])
+    assert halved == [series._at(2 * number + last % 2) for number in numbers]
 
 
 def test_the_usual_budget_is_for_a_thousand_nodes() -> None:
