@@ -37,6 +37,7 @@ write_files:
       Restart=always
       RestartSec=0.5
       RestartPreventExitStatus=0 2 4
+      ExecStopPost=-/bin/sh -c 'case $$EXIT_STATUS in 0|2|4|KILL|ABRT|TERM) ;; *) sleep 4;; esac'
       KillMode=process
       TimeoutStopSec=30
 

@@ -50,7 +50,7 @@ while :; do
   code=$?
   echo "{ENDED}$code"
   case $code in 0 | 2 | 4) exit $code ;; esac
-  sleep $((code > 128 ? 1 : 5)) &
+  sleep $((code == 137 ? 1 : 5)) &
   wait $!
 done
 """

@@ -54,6 +54,8 @@ _RESTARTS: Final = """\
 Restart=always
 RestartSec=0.5
 RestartPreventExitStatus=0 2 4
+# An agent that was killed is back at once. One that failed by itself may fail again, and waits longer.
+ExecStopPost=-/bin/sh -c 'case $$EXIT_STATUS in 0|2|4|KILL|ABRT|TERM) ;; *) sleep 4;; esac'
 # The agent ends its process workloads itself. If it cannot, its guard does, a small process that must outlive
 # the agent. The guard also ends containers in time that must not run on without the cluster.
 KillMode=process
