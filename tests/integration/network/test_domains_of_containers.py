@@ -58,6 +58,12 @@ def test_labels_and_run_give_domains_which_outlive_the_agent_and_a_move(
         home.device("left")
         until_served("left", "both domains under the next agent")
         assert home.stratoswarm("port-forward", "domains", "0:2019").returncode
+        home.stratoswarm_ok("ui", "--domain", "dash.internal")
+        visitor = Visitor(home.host("rleft"), home.host("left").address, root)
+        assert [visitor.ask(f"https://dash.internal{path}").status for path in ("/", "/v1/nodes")] == [
+            200,
+            401,
+        ]
 
         moved = home.stratoswarm("domains", "on", "right", timeout_s=200)
         assert "SWL-551" in moved.stderr
