@@ -174,6 +174,19 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert node_of(world, "copy%2Fdb") == ["mini"]
 
 
+def test_a_restore_keeps_a_newer_schedule_and_names_a_newer_domain(world: World, nas: Running) -> None:
+    deploy(world, "git", db=service("nas"))
+    back_up(world, "git")
+    newer = {"backup": {"schedule": "0 4 1 1 *", "folder": "backups"}, "domain": "git.local"}
+    (file := world.directory / "newer.json").write_text(
+        json.dumps({"app": "git", "workloads": {"db": service("nas") | newer}})
+    )
+    world.stratoswarm_ok("deploy", str(file), "--detach")
+    done = world.stratoswarm("volume", "restore", "git", "--folder", "backups", "--replace")
+    assert (done.returncode, "db loses the domain git.local" in done.stderr) == (0, True), done.stderr
+    assert world.workload("db")["spec"]["backup"]["schedule"] == "0 4 1 1 *"
+
+
 def test_a_backup_that_waits_for_the_lost_node_gives_way_to_the_recovery(
     world: World, nas: Running, swarm: Swarm
 ) -> None:

@@ -80,6 +80,12 @@ class Restore(NamedTuple):
         specs = await deploy.checked_specs(context, deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
+        scheduled = restore_plans.with_current_schedule(deployment, _current_rows(cluster, specs))
+        if scheduled != deployment:
+            request, specs = (
+                replace(request, deployment=scheduled),
+                await deploy.checked_specs(context, scheduled),
+            )
         file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
         owners = restore_plans.owners_of(cluster, specs, request.trees)
         claim(spec.name for spec in specs)
@@ -133,7 +139,10 @@ class Restore(NamedTuple):
             name=self.transfer,
             nodes={tree: node.name for tree, node in nodes.items()},
             notes=notes,
-            warnings=tuple(host_changes.restore_warnings(cluster, request.deployment.app, running or specs)),
+            warnings=(
+                *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
+                *restore_plans.domain_warnings(cluster, running or specs),
+            ),
         )
 
     async def recorded(self, guard: Callable[[], None] = lambda: None) -> Callable[[Job], Awaitable[None]]:
