@@ -250,10 +250,6 @@ class Replicas(Hashable, Protocol):
 class Driver(Protocol):
     """Runs one kind of workload."""
 
-    async def begin(self) -> None:
-        """End all workloads that must not outlive an earlier agent; never raises."""
-        ...
-
     async def prepare(self, job: Job) -> None:
         """Prepare everything that the job needs; may be cancelled.
 

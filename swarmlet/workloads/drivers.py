@@ -75,12 +75,10 @@ class Drivers:
         self,
         drivers: Mapping[Kind, Driver],
         make_containers: Callable[[], Driver] | None,
-        guard: Guard | None = None,
         volumes: Volumes | None = None,
     ) -> None:
         """Use ``drivers``; ``make_containers`` creates the missing one, and all of them use ``volumes``."""
         self._made = dict(drivers)
-        self._guard = guard
         self._make_containers = make_containers
         self.volumes = volumes or Volumes(Path("/nonexistent"), SystemClock())
         #: What containers write to their root file systems; nothing before the first one.
@@ -105,10 +103,10 @@ class Drivers:
         self.reserved: Callable[[str], Collection[str]] = lambda _app: ()
 
     @staticmethod
-    def real(settings: Settings, work: WorkDirs, contents: Contents, spawn: Spawn) -> Drivers:
+    def real(settings: Settings, work: WorkDirs, contents: Contents, guard: Guard, spawn: Spawn) -> Drivers:
         """Return the drivers of a real node; processes work in ``work``, and ``spawn`` starts tasks."""
         node = settings.node
-        guard, clock = Guard(settings.data_dir, node), SystemClock()
+        clock = SystemClock()
 
         @cache
         def engine() -> Engine:
@@ -181,28 +179,16 @@ class Drivers:
             work, readable, node, settings.limits, contents, guard=guard, providers=providers, engines=engines
         )
         work.unnamed = partial(_unnamed, processes, work)
-        drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, guard, volumes)
+        drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, volumes)
         drivers.fetcher, drivers.transfers, drivers.engine = fetcher, transfers, engine
         drivers.devices, drivers.secrets, drivers.providers = devices, secrets, providers
         drivers.used_engine = lambda: engine() if engine.cache_info().currsize else None
         return drivers
 
-    async def begin(self) -> float:
-        """End all workloads that must not outlive an earlier agent.
-
-        Returns:
-            The end of that agent's lease, in seconds of the boot clock; 0 when it is unknown.
-        """
-        until = 0.0 if self._guard is None else await self._guard.start()
-        await self[Kind.PROCESS].begin()
-        return until
-
     async def close(self) -> None:
-        """Close all drivers; the guard watches the workloads that run on without this agent."""
+        """Close all drivers."""
         for driver in set(self._made.values()):
             await driver.close()
-        if self._guard is not None:
-            await self._guard.close()
 
     def __getitem__(self, kind: Kind) -> Driver:
         """Return the driver of ``kind``."""

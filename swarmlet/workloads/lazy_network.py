@@ -16,13 +16,13 @@ if TYPE_CHECKING:
     from swarmlet.workloads.network.remote import Direct, Send
     from swarmlet.workloads.runner import Runner
 
+    Parts = tuple[Settings, Held, Runner, Drivers, Spawn]
+
 
 class LazyNetwork:
-    """Stands in for the network of a node with these ``parts``; ``save`` has the journal written."""
+    """Stands in for the network of a node; ``parts`` loads what it uses, ``save`` has the journal written."""
 
-    def __init__(
-        self, parts: tuple[Settings, Held, Runner, Drivers, Spawn], save: Callable[[], None]
-    ) -> None:
+    def __init__(self, parts: Callable[[], Parts], save: Callable[[], None]) -> None:
         self._parts = parts
         self._save = save
         self._send: Send | None = None
@@ -37,7 +37,7 @@ class LazyNetwork:
         if self._loaded is None:
             from swarmlet.workloads.network.node_network import NodeNetwork, NodeParts  # noqa: PLC0415 - its job
 
-            self._loaded = NodeNetwork(NodeParts(*self._parts, self._store, self.direct), self.stored)
+            self._loaded = NodeNetwork(NodeParts(*self._parts(), self._store, self.direct), self.stored)
             self._loaded.connected(self._send)
         return self._loaded
 

@@ -11,8 +11,7 @@ from typing import Any
 from swarmlet.errors import Code, error
 from swarmlet.model.log_lines import AGENT, NOBODY, Range
 from swarmlet.model.workload import Kind
-from swarmlet.workloads.lifecycle.replica import Replica
-from swarmlet.workloads.lifecycle.schedule_runs import IDLE
+from swarmlet.workloads.lifecycle.replica import IDLE, Replica
 from swarmlet.workloads.logs.line_reader import read_lines, read_text
 from swarmlet.workloads.logs.output import KILLED, STDOUT, LogBuffer, LogBuffers, OutputPart
 from swarmlet.workloads.logs.output_rate import Keeper

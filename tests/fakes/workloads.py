@@ -14,13 +14,6 @@ class NoContents:
         return ()
 
 
-class NoVolumes:
-    """Fits ``agent.ports.Volumes``."""
-
-    def kept(self):
-        return ()
-
-
 class NoNetwork:
     """Has no table."""
 
@@ -37,7 +30,6 @@ class Idle:
     def __init__(self) -> None:
         self.generation = 0
         self.contents = NoContents()
-        self.volumes = NoVolumes()
         self.network = NoNetwork()
         self.active = 0
         self.applied = []
@@ -46,6 +38,9 @@ class Idle:
         self.outputs = {}
         self.followed = asyncio.Event()
         self._changed = lambda: None
+
+    def kept_volumes(self):
+        return ()
 
     def subscribe(self, changed):
         self._changed = changed

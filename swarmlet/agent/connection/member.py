@@ -143,7 +143,7 @@ class Member:
         if self._conversation is not None:
             self._conversation.changed()
             # A new replica may have created a volume, and this node may fail in a moment.
-            self._conversation.post(ev.Keeps(latest(self._workloads.volumes.kept())))
+            self._conversation.post(ev.Keeps(latest(self._workloads.kept_volumes())))
 
     # ---- connecting
 

@@ -250,7 +250,7 @@ class Node:
             limits=self._dialer.config.limits(),
             observed=groups[0] if groups else (),
             features=features.with_engine_flags(own_features, self.engine.report),
-            volumes=latest(self._workloads.volumes.kept()),
+            volumes=latest(self._workloads.kept_volumes()),
             updates=None if updater is None else updater.status(),
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
             low_data=self.low_data_wish,

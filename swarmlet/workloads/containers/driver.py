@@ -102,9 +102,6 @@ class ContainerDriver:
         #: Creates a container that has service addresses, under a name; returns ``None`` for any other.
         self.create_member: CreateMember | None = None
 
-    async def begin(self) -> None:
-        """Do nothing: containers outlive an agent on purpose, and this node may have none."""
-
     async def prepare(self, job: Job) -> None:
         """Pull the image unless it is on this node, and add the workload's files to it."""
         image = job.assignment.spec.image or ""

@@ -33,7 +33,7 @@ from swarmlet.model.workload import Assignment, RestartPolicy, stays_failed
 from swarmlet.workloads.exit_reasons import cause_of_exit, describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
-from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
+from swarmlet.workloads.lifecycle.replica import IDLE, RESERVE, Ending, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after, was_interrupted
 from swarmlet.workloads.lifecycle.transitions import INTERRUPTED, LAPSED, Step
 
@@ -209,7 +209,7 @@ def recover(replica: Replica, now: Now) -> Step:
 
 def _is_between_runs(replica: Replica) -> bool:
     """Return whether the replica has a schedule and no run of it can have begun."""
-    return _is_scheduled(replica) and replica.phase in schedule_runs.IDLE
+    return _is_scheduled(replica) and replica.phase in IDLE
 
 
 def _is_scheduled(replica: Replica) -> bool:

@@ -32,6 +32,8 @@ class Phase(enum.StrEnum):
     ENDED = "ended"
 
 
+#: Phases in which nothing of a run can have begun.
+IDLE: frozenset[Phase] = frozenset({Phase.WAITING, Phase.PREPARING, Phase.BACKING_OFF, Phase.RESTING})
 #: Phases in which a replica uses part of what the node lends.
 OCCUPYING: frozenset[Phase] = frozenset(Phase) - {Phase.WAITING, Phase.RESTING, Phase.ENDED}
 

@@ -27,8 +27,6 @@ LOOK_S = 60.0
 #: Characters kept of the reason for a run's end.
 _REASON = 100
 
-#: Phases in which nothing of a run can have begun.
-IDLE: frozenset[Phase] = frozenset({Phase.WAITING, Phase.PREPARING, Phase.BACKING_OFF, Phase.RESTING})
 
 CUT_OFF = Ending(
     AssignmentState.FAILED,

@@ -52,7 +52,7 @@ class Notes:
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self._apart = Path(f"{root.parent}-known", root.name)
+        self._apart = _apart(root)
 
     def read(self) -> dict[Key, About]:
         """Return all descriptions; one that is missing or damaged is written again at the next use."""
@@ -115,6 +115,15 @@ class Notes:
 def volumes_root(data_dir: str | Path, cluster_id: str) -> Path:
     """Return the directory of the volumes that a node has for a cluster."""
     return Path(data_dir, "volumes", cluster_id)
+
+
+def has_volumes(root: Path) -> bool:
+    """Return whether :meth:`Notes.read` would find a volume, even a lost one."""
+    return any(_listed(root)) or any(_listed(_apart(root)))
+
+
+def _apart(root: Path) -> Path:
+    return Path(f"{root.parent}-known", root.name)
 
 
 def directory_name(key: Key) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import os
 import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -18,7 +17,6 @@ from typing import Any
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error, from_native
-from swarmlet.link.metadata_block import bar, can_bar
 from swarmlet.model.spec import File, Network
 from swarmlet.model.text import program_name
 from swarmlet.model.workload import Assignment, OnPartition, Resources
@@ -35,10 +33,8 @@ from swarmlet.workloads.processes.python_packages import Environment, Packages, 
 from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, FindHint, ProcessRun
 from swarmlet.workloads.processes.user_names import PREFIX, RECORDS, UserNames, account_files, own_name
-from swarmlet.workloads.processes.workdirs import FIRST_UID, TEMPORARY, UIDS, WorkDirs
+from swarmlet.workloads.processes.workdirs import TEMPORARY, WorkDirs
 from swarmlet.workloads.resources.grants import Grant, ResourceProviders
-
-logger = logging.getLogger(__name__)
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: ``TERM`` for a program in a terminal, unless its workload sets it: all of today's terminals support it.
@@ -102,19 +98,6 @@ class ProcessDriver:
         self.running: dict[int, Job] = {}
         #: Called after a replica started or ended.
         self.changed: Callable[[], object] = lambda: None
-
-    async def begin(self) -> None:
-        """End processes that remained when an earlier agent was killed."""
-        with contextlib.suppress(_native.NativeError):
-            await asyncio.to_thread(_native.sweep, self._cgroup)
-        await asyncio.to_thread(self._user_names.sweep, self._work.path(""))
-        if can_bar():
-            try:
-                await asyncio.to_thread(bar, FIRST_UID, UIDS)
-            except OSError as failure:
-                logger.warning(
-                    "failed to block workloads from the cloud metadata service: %s", failure.strerror
-                )
 
     async def prepare(self, job: Job) -> None:
         """Check for free space, and create the private directory if it needs content before the start."""

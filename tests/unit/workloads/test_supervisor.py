@@ -792,7 +792,7 @@ def test_tasks_that_came_ahead_take_turns_and_all_their_ends_are_told(tmp_path: 
             scene.processes.runs[f"w.{number}.1"].end()
             await scene.until_state(State.SUCCEEDED, f"w.{number}.1")
         assert scene.processes.started == [f"w.{number}.1" for number in range(8)]
-        assert not scene.supervisor._queues._queues
+        assert not scene.supervisor._reconciler()._queues._queues
 
     play(tmp_path, act)
 
