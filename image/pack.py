@@ -7,11 +7,11 @@ run with PYTHONNODEBUGRANGES=1: no source, no column to point at, and a quarter 
 from __future__ import annotations
 
 import importlib.util
-import marshal
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
 
+import shared_values
 from lean import bare, lean
 
 OPTIMIZE = 2
@@ -40,7 +40,7 @@ def bytecode(source: bytes, name: str, *, annotated: bool = True, has_lines: boo
     """
     tree = source if annotated else bare(source)
     code = lean(compile(tree, name, "exec", dont_inherit=True, optimize=OPTIMIZE), has_lines=has_lines)
-    return importlib.util.MAGIC_NUMBER + UNCHECKED_HASH + marshal.dumps(code)
+    return importlib.util.MAGIC_NUMBER + UNCHECKED_HASH + shared_values.dumps(code)
 
 
 def pack(

@@ -218,6 +218,17 @@ def test_without_annotations_of_functions_a_program_does_the_same(monkeypatch) -
     assert caught.traceback[-1].lineno == 12
 
 
+def test_packed_functions_share_equal_values_and_no_others() -> None:
+    values = [1, 1, 1.0, True, 0.0, -0.0, 1j, -(2**70), "a", b"a", "ä", "a " * 200, (0,) * 300, ..., None]
+    source = "".join(f"made.append(lambda: ({value!r}, 2))\n" for value in values).replace("Ellipsis", "...")
+    made: list[Any] = []
+    exec(marshal.loads(pack.bytecode(source.encode(), "m.py")[16:]), {"made": made})  # noqa: S102, S302
+    assert [repr(function()[0]) for function in made] == [*map(repr, values)]
+    first, second = (function.__code__ for function in made[:2])
+    assert first.co_consts is second.co_consts
+    assert first.co_linetable is second.co_linetable
+
+
 def test_files_that_are_no_modules_stay_as_they_are(tmp_path: Path) -> None:
     path = tmp_path / "it.zip"
     files = {"p/page.md": b"# A page, no program", "p/work/__main__.py": b"# for people to change\n"}
