@@ -7,7 +7,6 @@ announced.
 from __future__ import annotations
 
 import contextlib
-import gzip
 import io
 import posixpath
 import tarfile
@@ -94,6 +93,8 @@ def members(archive: Path, file: File) -> Iterator[Member]:
         SwarmletError: ``SWL-523`` it is no such archive, or has a member that is not safe to unpack.
         OSError: The disk cannot be read.
     """
+    import gzip  # noqa: PLC0415 - few containers bring an archive
+
     with archive.open("rb") as raw, _faults_as_refusals(file):
         is_gzip = raw.read(2) == _GZIP
         raw.seek(0)
@@ -105,6 +106,8 @@ def members(archive: Path, file: File) -> Iterator[Member]:
 @contextlib.contextmanager
 def _faults_as_refusals(file: File) -> Iterator[None]:
     """Raise each fault of an archive as the refusal of ``file``."""
+    import gzip  # noqa: PLC0415 - as above
+
     try:
         yield
     except _RefusedError as failure:

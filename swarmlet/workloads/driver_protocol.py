@@ -16,12 +16,12 @@ from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.spec import HealthCheck
 from swarmlet.model.workload import Assignment, Resources
-from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.logs.output import LogBuffer
 
 if TYPE_CHECKING:
     from swarmlet.model.exec_frames import Size
+    from swarmlet.workloads.exit_reasons import Exit
 
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
 #: unplugged device, a permission that the owner may give again.

@@ -1,4 +1,4 @@
-"""The drivers for each kind of workload. The container driver is created when it is first needed."""
+"""The drivers for each kind of workload, each of which is loaded when it is first needed."""
 
 from __future__ import annotations
 
@@ -16,9 +16,6 @@ from swarmlet.workloads.driver_protocol import Driver, Replicas, Settings
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.persistence.volume_notes import volumes_root
-from swarmlet.workloads.processes.driver import ProcessDriver
-from swarmlet.workloads.processes.engine_sockets import own_sockets
-from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.resources.devices import DeviceProvider
 from swarmlet.workloads.resources.folders import FolderProvider
@@ -34,6 +31,7 @@ if TYPE_CHECKING:
     from swarmlet.workloads.containers.images.prefetch import Fetcher
     from swarmlet.workloads.containers.storage.layers import Layers
     from swarmlet.workloads.containers.storage.volumes import EngineVolumes
+    from swarmlet.workloads.processes.driver import ProcessDriver
     from swarmlet.workloads.results.store import Results
     from swarmlet.workloads.streams.transfers import Transfers
 
@@ -68,18 +66,34 @@ def _unnamed(processes: ProcessDriver, work: WorkDirs) -> dict[str, int]:
     return unnamed_bytes(leaders, work.path("").stat().st_dev) if leaders else {}
 
 
+def _process_driver(
+    settings: Settings, work: WorkDirs, contents: Contents, guard: Guard, providers: ResourceProviders
+) -> ProcessDriver:
+    from swarmlet.workloads.processes.driver import ProcessDriver  # noqa: PLC0415 - only for processes
+    from swarmlet.workloads.processes.engine_sockets import own_sockets  # noqa: PLC0415 - as above
+    from swarmlet.workloads.processes.readable_paths import Readable  # noqa: PLC0415 - as above
+
+    readable = Readable(settings.data_dir, settings.readable, settings.hidden, SystemClock().boot)
+    node, engines = settings.node, own_sockets(settings.engine)
+    driver = ProcessDriver(
+        work, readable, node, settings.limits, contents, guard=guard, providers=providers, engines=engines
+    )
+    work.unnamed = partial(_unnamed, driver, work)
+    return driver
+
+
 class Drivers:
     """One driver for each kind of workload."""
 
     def __init__(
         self,
         drivers: Mapping[Kind, Driver],
-        make_containers: Callable[[], Driver] | None,
+        make: Callable[[Kind], Driver] | None,
         volumes: Volumes | None = None,
     ) -> None:
-        """Use ``drivers``; ``make_containers`` creates the missing one, and all of them use ``volumes``."""
+        """Use ``drivers``; ``make`` creates the missing ones, and all of them use ``volumes``."""
         self._made = dict(drivers)
-        self._make_containers = make_containers
+        self._make = make
         self.volumes = volumes or Volumes(Path("/nonexistent"), SystemClock())
         #: What containers write to their root file systems; nothing before the first one.
         self.layers: Layers | None = None
@@ -169,17 +183,13 @@ class Drivers:
             driver.data_dir = settings.data_dir
             drivers.layers, work.layers = driver.layers, driver.layers.usage
             if settings.limits.cpu_cores is not None:
-                driver.sharing.processes = lambda: tuple(processes.running.values())
-                processes.changed = driver.share_with_processes
+                drivers[Kind.PROCESS]  # closes it in the end
+                driver.sharing.processes = lambda: tuple(processes().running.values())
+                processes().changed = driver.share_with_processes
             return driver
 
-        readable = Readable(settings.data_dir, settings.readable, settings.hidden, clock.boot)
-        engines = own_sockets(settings.engine)
-        processes = ProcessDriver(
-            work, readable, node, settings.limits, contents, guard=guard, providers=providers, engines=engines
-        )
-        work.unnamed = partial(_unnamed, processes, work)
-        drivers = Drivers({Kind.PROCESS: processes, Kind.PYTHON: processes}, containers, volumes)
+        processes = cache(partial(_process_driver, settings, work, contents, guard, providers))
+        drivers = Drivers({}, lambda kind: containers() if kind.needs_engine else processes(), volumes)
         drivers.fetcher, drivers.transfers, drivers.engine = fetcher, transfers, engine
         drivers.devices, drivers.secrets, drivers.providers = devices, secrets, providers
         drivers.used_engine = lambda: engine() if engine.cache_info().currsize else None
@@ -190,13 +200,18 @@ class Drivers:
         for driver in set(self._made.values()):
             await driver.close()
 
+    @property
+    def has_processes(self) -> bool:
+        """Whether the driver of processes exists."""
+        return any(not kind.needs_engine for kind in self._made)
+
     def __getitem__(self, kind: Kind) -> Driver:
         """Return the driver of ``kind``."""
         driver = self._made.get(kind)
         if driver is None:
-            if self._make_containers is None or not kind.needs_engine:
+            if self._make is None:
                 raise KeyError(kind)
-            driver = self._made[kind] = self._make_containers()
+            driver = self._made[kind] = self._make(kind)
         return driver
 
 

@@ -96,13 +96,14 @@ class Reconciler:
         self.runner.dial, self.runner.coming = parts.network.dial, parts.contents.coming
         self._store: Results | None = None
         self._patience: asyncio.Handle | None = None
-        self._containers_seen = self._has_swept = self._admit_due = False
+        self._processes_left = self._containers_seen = self._has_swept = self._admit_due = False
 
     # ---- interface for the supervisor
 
     def begin(self, *, is_journal_lost: bool) -> None:
         """Take over what an earlier agent has left; without its journal, that may be containers."""
         self._containers_seen |= is_journal_lost
+        self._processes_left = self._parts.work.has_remains()
         if self._parts.work.path_of("results").exists():
             self._results()  # they count and expire from now on
 
@@ -392,4 +393,5 @@ class Reconciler:
             await self.drivers.transfers(self.runner).tidy()
 
     def _kinds_seen(self) -> list[Kind]:
-        return [Kind.PROCESS, Kind.CONTAINER] if self._containers_seen else [Kind.PROCESS]
+        kinds = [Kind.PROCESS] if self._processes_left or self.drivers.has_processes else []
+        return [*kinds, Kind.CONTAINER] if self._containers_seen else kinds

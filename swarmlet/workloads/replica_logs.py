@@ -6,17 +6,18 @@ import asyncio
 import re
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from swarmlet.errors import Code, error
-from swarmlet.model.log_lines import AGENT, NOBODY, Range
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.lifecycle.replica import IDLE, Replica
-from swarmlet.workloads.logs.line_reader import read_lines, read_text
 from swarmlet.workloads.logs.output import KILLED, STDOUT, LogBuffer, LogBuffers, OutputPart
 from swarmlet.workloads.logs.output_rate import Keeper
 from swarmlet.workloads.persistence.kept_output import KeptOutput
 from swarmlet.workloads.persistence.shared_output import Surviving
+
+if TYPE_CHECKING:
+    from swarmlet.model.log_lines import Range
 
 #: Bytes kept of the agent's own log.
 _AGENT_BYTES = 128 * 1024
@@ -103,6 +104,8 @@ class ReplicaLogs:
             SwarmletError: On the first step: ``SWL-504`` when the assignment is not here, ``SWL-513`` when it
                 ended and its output went with the agent before this one, or to make room.
         """
+        from swarmlet.workloads.logs.line_reader import read_text  # noqa: PLC0415 - only when somebody reads
+
         ended_by_id = ended()
         buffer = self._buffers.find(assignment_id)
         if buffer is None:
@@ -123,6 +126,9 @@ class ReplicaLogs:
         Raises:
             SwarmletError: On the first step: ``SWL-504`` when this node has no assignment of that name.
         """
+        from swarmlet.model.log_lines import AGENT, NOBODY  # noqa: PLC0415 - as above
+        from swarmlet.workloads.logs.line_reader import read_lines  # noqa: PLC0415 - as above
+
         if name == AGENT:
             agent = self._agent
             async for chunk in read_lines(lambda: {NOBODY: agent}, agent.changes, lambda: True, wanted):

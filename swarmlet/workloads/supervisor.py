@@ -23,7 +23,6 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
-from swarmlet.model.log_lines import Range
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Kind, Observation
 from swarmlet.system.capabilities import lack_of
@@ -46,6 +45,7 @@ from swarmlet.workloads.start_faults import StartFaults
 from swarmlet.workloads.tasks import Notifier, begun, lasting
 
 if TYPE_CHECKING:
+    from swarmlet.model.log_lines import Range
     from swarmlet.workloads.lazy_network import Parts
     from swarmlet.workloads.reconciler import Reconciler
     from swarmlet.workloads.resources.volumes import Volumes
@@ -378,8 +378,8 @@ class Supervisor:
         """Return whether earlier work has left files that have to be reported, watched or removed. Blocks."""
         data_dir = self._settings.data_dir
         return bool(
-            self._work.names()
-            or any(self._work.path_of(name).exists() for name in ("results", "packages"))
+            self._work.has_remains()
+            or self._work.path_of("results").exists()
             or has_volumes(volumes_root(data_dir, self._settings.node.cluster_id))
             or unfinished_copies.spare_volumes(data_dir)
         )

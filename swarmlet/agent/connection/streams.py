@@ -26,7 +26,6 @@ from swarmlet.link.messages import encode
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, MetricsTarget, UpdateTarget
-from swarmlet.model.log_lines import Range
 from swarmlet.workloads.supervisor import Supervisor
 
 logger = logging.getLogger(__name__)
@@ -135,6 +134,8 @@ class Streams:
             await self._send(KIND_CONTROL, number, encode(closing))  # after all that was sent on it
 
     async def _send_output(self, request: LogsOpen) -> int | None:
+        from swarmlet.model.log_lines import Range  # noqa: PLC0415 - only when somebody reads logs
+
         wanted = Range(request.follow, request.tail, request.since_ms)
         chunks = self._workloads.output(request.assignment_id, wanted, lines=request.lines)
         async with contextlib.aclosing(chunks):

@@ -165,6 +165,10 @@ class WorkDirs:
         except OSError:
             return []
 
+    def has_remains(self) -> bool:
+        """Return whether processes have left directories or packages."""
+        return bool(self.names()) or self.path_of("packages").exists()
+
     def assignments(self) -> set[str]:
         """Return the assignments that have a directory, even an incomplete one."""
         return {name.removesuffix(_UNFINISHED) for name in self.names()}

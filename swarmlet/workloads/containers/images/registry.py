@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import re
-import secrets
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
 
@@ -44,7 +44,7 @@ class Registry:
     def __init__(self, parts: Mapping[str, Held], read: Read) -> None:
         self._parts = parts
         self._read = read
-        self._path = f"{secrets.token_hex(16)}/image"
+        self._path = f"{os.urandom(16).hex()}/image"
         #: Whether the engine reached this registry.
         self.reached = False
         #: Why a part could not be sent.
