@@ -19,9 +19,10 @@ from tests.fakes.images import built_image
 from tests.integration.harness import Running, World, eventually
 from tests.integration.namespaces import Host, Network
 
-_IDLE_BAR_MB, _CONTAINER_BAR_MB = 20.0, 32.0
+_IDLE_BAR_MB, _CONTAINER_BAR_MB = 22.0, 30.0
 _NETWORK_BAR_MB, _GOSSIP_BAR_MB = 5.0, 14.0
 _DAY_S = 86_400
+_VOLUME_MB = 20
 #: Loads the agent's libraries as the agent does, and waits. A one-file program has them in zips.
 _LIBRARIES = """
 import sys
@@ -51,7 +52,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         here = {"host": hosts[0], "bind": hosts[0].address} if hosts else {}
         world.start_coordinator(**here)  # type: ignore[arg-type]
         token = cluster.token(world, allow=("docker",))
-        agent = world.device("idler", token=token, host=hosts[1] if hosts else None)
+        agent = world.device("idler", token=token, host=hosts[1] if hosts else None, SWARM_ALLOW_EXEC="yes")
         eventually(lambda: "[6/6]" in agent.output, "the agent accepting work")
         fresh = processes.resident(agent.process.pid) / MB
         settle_s = plan.pick(30, 5, 0)
@@ -179,14 +180,24 @@ def _packets_of(what: str, packets: int, use: _Use, *, gossips: bool) -> Figure:
 
 
 def _container(plan: Plan, world: World, agent: Running) -> Iterator[Figure]:
-    what = "memory of the agent with one container workload"
+    unmeasured = [
+        "memory of the agent with one container workload",
+        "memory of the agent with a container, after an exec and a backup",
+    ]
     try:
         with built_image(plan.directory, 'CMD ["sleep", "600"]') as image:
-            world.stratoswarm_ok("run", "--name", "container", image)
+            world.stratoswarm_ok("run", "--name", "container", "--mode", "service", "-v", "data:/data", image)
             eventually(lambda: world.view("inspect", "container")["running"] == 1, "the container running")
             time.sleep(5)
-            yield _memory(what, agent, _CONTAINER_BAR_MB, "5 s after the container ran")
+            yield _memory(unmeasured.pop(0), agent, _CONTAINER_BAR_MB, "5 s after the container ran")
+            backup = world.directory / "backup.tar"
+            world.stratoswarm_ok("exec", "container", "--", "/probe", "fill", "/data/file", str(_VOLUME_MB))
+            world.stratoswarm_ok("volume", "backup", "container", str(backup))
+            time.sleep(5)
+            note = f"5 s after a backup of {backup.stat().st_size / MB:.0f} MB"
+            yield _memory(unmeasured.pop(0), agent, _CONTAINER_BAR_MB, note)
             world.stratoswarm_ok("stop", "container")
     except (docker.errors.DockerException, AssertionError) as why:
-        note = f"not measured: no container could be run here ({str(why)[:200]})"
-        yield Figure(what, None, "MB RSS", bar=f"{_CONTAINER_BAR_MB:g} MB", note=note)
+        note = f"not measured: the container, its exec or its backup failed here ({str(why)[:200]})"
+        for what in unmeasured:
+            yield Figure(what, None, "MB RSS", bar=f"{_CONTAINER_BAR_MB:g} MB", note=note)

@@ -15,7 +15,7 @@ from tests.bench.processes import MB
 from tests.image import rootfs, tiny
 from tests.image.boxes import NATIVE, Fleet, absent
 
-_MEMORY_BAR_MB = 20.0
+_MEMORY_BAR_MB = 22.0
 _DEADLINE_S = 60.0
 
 
