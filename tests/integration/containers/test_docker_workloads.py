@@ -844,8 +844,8 @@ def test_fifty_quick_containers_leave_nothing_behind(
             assert await node.output(f"w{n}.0.1") == f"n{n}\n"
         await node.until(lambda: not listed(engine, uid), "containers are left")
         assert threading.active_count() - threads <= 8
-        # The writer of the journal and the watcher of events go on, nothing else.
-        await node.until(lambda: len(asyncio.all_tasks()) <= tasks + 2, "tasks are left")
+        # The writer of the journal and the watchers of events, disk and volumes go on, nothing else.
+        await node.until(lambda: len(asyncio.all_tasks()) <= tasks + 4, "tasks are left")
 
     play(tmp_path, uid, act)
     assert len(list((tmp_path / "data").glob("work/*"))) == 0

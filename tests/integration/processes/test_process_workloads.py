@@ -430,6 +430,28 @@ asyncio.run(main())
     assert found.stdout.strip() == "[]"
 
 
+def test_a_node_without_work_removes_the_directory_of_an_earlier_process(tmp_path):
+    (left := tmp_path / "data/work/gone.0.1").mkdir(parents=True)
+
+    async def scenario():
+        async with workload_node(tmp_path / "data") as node:
+            await node.run()
+            await node.until(lambda: not left.exists(), "the directory stayed")
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("folder", ["volumes", "volumes-known"])
+def test_a_node_without_work_reports_its_volumes_even_lost_ones(tmp_path, folder):
+    (tmp_path / "data" / folder / ("c" * 32) / "db.0.data").mkdir(parents=True)
+
+    async def scenario():
+        async with workload_node(tmp_path / "data") as node:
+            assert [kept.key for kept in node.supervisor.kept_volumes()] == [("db", 0, "data")]
+
+    asyncio.run(scenario())
+
+
 def test_a_task_is_tried_again_and_one_that_takes_too_long_has_failed(tmp_path: Path) -> None:
     async def act(node: WorkloadNode) -> None:
         await node.run(
