@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -23,10 +23,9 @@ from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
-from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
-from swarmlet.model.workload import WorkloadSpec, with_schedule_of
+from swarmlet.model.workload import WorkloadSpec
 
 
 def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecord | None:
@@ -34,33 +33,6 @@ def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecor
     rows = map(cluster.workloads.__getitem__, cluster.names.named(spec.name))
     own = (row for row in rows if row.spec.app == spec.app and not row.stopping)
     return max(own, key=lambda row: row.created_ms, default=None)
-
-
-def with_current_schedule(request: DeployRequest, rows: Iterable[WorkloadRecord]) -> DeployRequest:
-    """Return the request of a backup with the schedule that its app has now, so that backups go on."""
-    scheduled = {row.spec.own_name: row.spec for row in rows if row.spec.backup and row.spec.backup.schedule}
-    if (current := next(iter(scheduled.values()), None)) is None:
-        return request
-    workloads = (
-        with_schedule_of(one, current)
-        if one.name in scheduled or (one.backup and one.backup.schedule)
-        else one
-        for one in request.workloads
-    )
-    return replace(request, workloads=tuple(workloads))
-
-
-def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[str]:
-    """Yield a warning for each workload whose restored version has other domains than it has now."""
-    for spec in specs:
-        if row := current_workload(cluster, spec):
-            now, then = ({one.name for one in each.domains or ()} for each in (row.spec, spec))
-            for verb, names in (("loses", now - then), ("gets back", then - now)):
-                if names:
-                    yield (
-                        f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because the restore"
-                        " brings back the settings of the backup"
-                    )
 
 
 def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Iterable[str]) -> dict[str, Owner]:

@@ -174,6 +174,30 @@ def test_a_domain_is_written_into_the_file_and_removed_from_it(world: World, tab
     assert not world.workload("web")["spec"].get("domains")
 
 
+def test_one_domain_changes_at_a_time_while_the_file_has_other_ones(world: World, tab: Tab) -> None:
+    saved, file = world.ask("/v1/workloads/web/file")["text"], world.directory / "domains.yaml"
+    for number, names in enumerate(("[old.local, kept.local]", "[new.local, later.local]")):
+        file.write_text(saved.replace("  web:\n", f"  web:\n    env: {{N: {number}}}\n    domain: {names}\n"))
+        world.stratoswarm_ok("deploy", str(file))
+    world.stratoswarm_ok("rollback", "diary")
+    page = tab.open("apps/diary/domains")
+
+    def save(change: str, *names: str) -> None:
+        expect(confirmation := page.get_by_role("region", name="Confirm the change")).to_contain_text(change)
+        button(page, "Save and deploy")
+        expect(confirmation).to_have_count(0)
+        expect(page.get_by_role("region", name="Domains").get_by_role("rowheader")).to_have_text(names)
+
+    button(page, "Remove old.local")
+    save("(removes old.local)", "kept.local")
+    for names in (("new.local",), ("new.local", "more.local")):
+        page.get_by_role("textbox", name="Domain", exact=True).fill(names[-1])
+        button(page, "Add domain")
+        save(f"(adds {names[-1]})", "kept.local", *names)
+    file.write_text(saved)
+    world.stratoswarm_ok("deploy", str(file))
+
+
 def test_a_viewer_is_offered_no_change(world: World, browser: Browser) -> None:
     with Site(browser, world.stratoswarm_ok("ui", "--link", "--quiet").strip()).tab() as tab:
         page = tab.open("apps/diary/deployments")

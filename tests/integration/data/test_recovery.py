@@ -174,17 +174,36 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert node_of(world, "copy%2Fdb") == ["mini"]
 
 
-def test_a_restore_keeps_a_newer_schedule_and_names_a_newer_domain(world: World, nas: Running) -> None:
+def test_an_app_keeps_its_domains_and_schedule_through_restores_and_a_recovery(
+    world: World, nas: Running
+) -> None:
+    def change(**settings: object) -> None:
+        document = {"app": "git", "workloads": {"db": service("nas") | settings}}
+        (file := world.directory / "newer.json").write_text(json.dumps(document))
+        world.stratoswarm_ok("deploy", str(file))
+
+    def settings() -> tuple[list[str], int | None]:
+        spec = world.workload("db")["spec"]
+        return [one["name"] for one in spec.get("domains", ())], spec.get("backup", {}).get("keep")
+
+    yearly, restore = (
+        {"schedule": "0 4 29 2 *", "folder": "backups"},
+        "restore git --folder backups --replace",
+    )
     deploy(world, "git", db=service("nas"))
     back_up(world, "git")
-    newer = {"backup": {"schedule": "0 4 1 1 *", "folder": "backups"}, "domain": "git.local"}
-    (file := world.directory / "newer.json").write_text(
-        json.dumps({"app": "git", "workloads": {"db": service("nas") | newer}})
-    )
-    world.stratoswarm_ok("deploy", str(file), "--detach")
-    done = world.stratoswarm("volume", "restore", "git", "--folder", "backups", "--replace")
-    assert (done.returncode, "db loses the domain git.local" in done.stderr) == (0, True), done.stderr
-    assert world.workload("db")["spec"]["backup"]["schedule"] == "0 4 1 1 *"
+    change(domain="old.local", backup=yearly | {"keep": 2})
+    world.stratoswarm_ok(*restore.split())
+    assert settings() == (["old.local"], 2)
+    back_up(world, "git")
+    change()
+    world.stratoswarm_ok("stop", "--app", "git")
+    world.stratoswarm_ok(*restore.split())
+    assert settings() == ([], None)
+    change(domain="new.local", backup=yearly | {"keep": 10})
+    lose(world, nas)
+    world.stratoswarm_ok("nodes", "recover", "nas", "--yes")
+    assert settings() == (["new.local"], 10)
 
 
 def test_a_backup_that_waits_for_the_lost_node_gives_way_to_the_recovery(

@@ -204,6 +204,8 @@ def _pulled(before: WorkloadSpec, after: WorkloadSpec) -> str:
     image = _pushed(before, after) if old.digest != new.digest and after.pushed is None else ""
     if image and not old.digest:  # it may be the image that ran before
         image = f"{after.image} is pinned to its digest"
+    elif image and not new.digest:
+        image = f"{after.image} is no longer pinned to its digest"
     times = f"pulls at {new.every} ({new.timezone})" if new.every else "no longer pulls automatically"
     is_same = (old.every, old.timezone) == (new.every, new.timezone)
     steps = (f"{name} points to a new image" for name in new.steps if old.steps.get(name) != new.steps[name])
@@ -228,7 +230,24 @@ def _container(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return f"container {_few([name for name in new if old[name] != new[name]])}".rstrip()
 
 
+def _domains(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = ({one.name + one.path.rstrip("/") for one in spec.domains or ()} for spec in (before, after))
+    changes = {"adds": new - old, "removes": old - new}
+    said = "; ".join(f"{verb} {_few(sorted(names))}" for verb, names in changes.items() if names)
+    return f"domains ({said})" if said else "domains"
+
+
+def _backup(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    old, new = (
+        f"{one.schedule}, keeping {one.keep} in {one.folder}" if one and one.schedule else "no schedule"
+        for one in (before.backup, after.backup)
+    )
+    return "backup" if old == new else f"backup ({new}; before: {old})"
+
+
 _DESCRIBE: Final = {
+    "backup": _backup,
+    "domains": _domains,
     "container": _container,
     "pod": lambda _before, _after: "its Kubernetes details, such as labels",
     "together": _together,

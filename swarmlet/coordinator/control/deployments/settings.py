@@ -10,10 +10,8 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
-from swarmlet.coordinator.control.deployments.stored_requests import stored_request
-from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.coordinator.control.deployments.stored_requests import deployed, stored_request
 from swarmlet.errors import invalid_request
-from swarmlet.model import apps
 from swarmlet.model.deployment_view import Change, DeploymentView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload import with_domains_of, with_schedule_of
@@ -33,11 +31,7 @@ async def _deploy(
     context: Context, request: DeployRequest, merge: Callable[[Any, Any], Any]
 ) -> DeploymentView:
     cluster, given = context.services.cluster, {one.name: one for one in request.workloads}
-    rows = {
-        row.spec.own_name: row
-        for row in apps.newest(oldest_first(cluster, request.app))
-        if not row.rollout.dropped and (request.app or row.spec.own_name in given)
-    }
+    rows = deployed(cluster, request)
     if not rows.keys() & given.keys():
         raise invalid_request("none of these services is deployed", "deploy the whole file")
     stored = stored_request(cluster, [*rows.values()], rows.keys())

@@ -8,9 +8,18 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.model.apps import newest
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.requests import DeployRequest
+
+
+def deployed(cluster: ClusterState, request: DeployRequest) -> dict[str, WorkloadRecord]:
+    """Return the workloads that the app of a request has now, also stopped ones, by their own names."""
+    names = {one.name for one in request.workloads}
+    rows = (row for row in newest(oldest_first(cluster, request.app)) if not row.rollout.dropped)
+    return {row.spec.own_name: row for row in rows if request.app or row.spec.own_name in names}
 
 
 def stored_request(

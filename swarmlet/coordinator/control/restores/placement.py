@@ -15,7 +15,7 @@ from swarmlet.coordinator.control.deployments import deploy, file_volumes, host_
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.images import pull_rules
-from swarmlet.coordinator.control.restores import new_pins
+from swarmlet.coordinator.control.restores import kept_settings, new_pins
 from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -76,16 +76,10 @@ class Restore(NamedTuple):
         cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
     ) -> Restore:
         """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
-        cluster, deployment = context.services.cluster, request.deployment
-        specs = await deploy.checked_specs(context, deployment)
+        deployment, specs = await kept_settings.checked(context, request.deployment)
+        cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
-        scheduled = restore_plans.with_current_schedule(deployment, _current_rows(cluster, specs))
-        if scheduled != deployment:
-            request, specs = (
-                replace(request, deployment=scheduled),
-                await deploy.checked_specs(context, scheduled),
-            )
         file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
         owners = restore_plans.owners_of(cluster, specs, request.trees)
         claim(spec.name for spec in specs)
@@ -141,7 +135,7 @@ class Restore(NamedTuple):
             notes=notes,
             warnings=(
                 *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
-                *restore_plans.domain_warnings(cluster, running or specs),
+                *kept_settings.domain_warnings(cluster, running or specs),
             ),
         )
 

@@ -4,8 +4,48 @@
 import { html, useState } from "./vendor/preact.js";
 import { ask, Refusal } from "./wire.js";
 import { Failure, useTask } from "./parts.js";
+import { ownName } from "./apps.js";
 import { fileOf, saveFile, translate } from "./deploying.js";
 import { Plan, Warnings } from "./plan.js";
+
+/**
+ * @typedef {{ name: string, path?: string }} Address
+ * @typedef {{ service?: string, add_domain?: Address, remove_domain?: Address, backup?: object | null }} Edit
+ * @typedef {{ workloads: { name: string, domains?: Address[], backup?: BackupPolicy }[] }} Asked
+ * @typedef {import("./deploying.js").Pasted} Pasted
+ */
+
+/** @param {Address[]} domains @param {Address} wanted */
+const has = (domains, wanted) => domains.some(({ name, path = "/" }) => name === wanted.name && path === (wanted.path ?? "/"));
+
+/** @param {Pasted} file @returns {Promise<Asked>} */
+async function requestOf(file) {
+  const { faults, request } = await translate(file);
+  if (faults.length) throw new Refusal({ what: faults[0].text, unchanged: "Nothing was changed" });
+  if (!request) throw new Refusal({ what: "Kubernetes manifests cannot be changed on this tab", next: "Make the change on the File tab" });
+  return request;
+}
+
+/**
+ * Returns the text of a file with an edit, and the request for that edit alone. A file that is ahead of the app may have the edit already.
+ * @param {App} app @param {Pasted} file @param {Edit} edit
+ */
+async function edited(app, file, edit) {
+  const { service, add_domain: added, remove_domain: removed } = edit;
+  /** @param {Asked} request */
+  const domainsOf = (request) => request.workloads.find((one) => one.name === service)?.domains || [];
+  const running = app.workloads.find((one) => ownName(one) === service)?.spec.domains || [];
+  const before = await requestOf(file);
+  const isWritten = added ? has(domainsOf(before), added) && !has(running, added)
+    : removed ? !has(domainsOf(before), removed) : !edit.backup && !before.workloads.some((one) => one.backup?.schedule);
+  const { text } = isWritten ? file : await ask("POST", "/v1/deployments/edit", { text: file.text, ...edit });
+  const after = isWritten ? before : await requestOf({ ...file, text });
+  if (!service) return { text, request: after };
+  const fresh = domainsOf(after).filter((one) => added && (has([added], one) || !has(domainsOf(before), one)));
+  const domains = [...running.filter((one) => !has(removed ? [removed] : fresh, one)), ...fresh];
+  const workloads = after.workloads.filter((one) => one.name === service).map((one) => ({ ...one, domains: domains.length ? domains : undefined }));
+  return { text, request: { ...after, workloads } };
+}
 
 /**
  * Returns a function that checks an edit, and the element that asks for its confirmation.
@@ -23,11 +63,9 @@ export function useFileChange(app) {
     const next = `${byHand}, and then run  stratoswarm deploy`;
     const file = await fileOf(app.workloads[0].workload_id, app).catch((why) => { throw new Refusal({ ...why, what: why.what, next }); });
     if (file.read_only) throw new Refusal({ what: file.read_only, next });
-    const { text } = await ask("POST", "/v1/deployments/edit", { text: file.text, ...edit });
-    const found = await translate({ ...file, text });
-    if (found.faults.length) throw new Refusal({ what: found.faults[0].text, unchanged: "Nothing was changed" });
+    const { text, request } = await edited(app, file, edit);
     const path = `/v1/deployments/${"backup" in edit ? "schedule" : "domains"}`;
-    setChecked({ path, request: found.request, plan: await ask("POST", path, { ...found.request, dry_run: true }), file: { ...file, text } });
+    setChecked({ path, request, plan: await ask("POST", path, { ...request, dry_run: true }), file: { ...file, text } });
   });
   const apply = () => task.run("Saving ...", async () => {
     const { text, variables, project, note, source } = checked.file;

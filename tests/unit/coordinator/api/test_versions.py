@@ -93,6 +93,15 @@ async def test_a_rollback_keeps_settings_that_made_no_version(tmp_path, way: str
         assert (spec.env["WORD"], spec.backup.folder, len(spec.domains)) == ("first", "backups", 1)
 
 
+async def test_an_earlier_version_does_not_turn_backups_off(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        workload_id = await deploy(client, env={"WORD": "first"}, **DATA)
+        await deploy(client, env={"WORD": "second"}, backup=SETTINGS["backup"], **DATA)
+        await client.ask("POST", "/v1/workloads/web/rollback", {"version": 1})
+        spec = client.parts.cluster.whole_spec(workload_id)
+        assert (spec.env["WORD"], spec.backup.schedule) == ("first", "0 4 * * *")
+
+
 async def test_domains_and_schedules_are_deployed_without_the_rest_of_their_file(tmp_path) -> None:
     async with api(tmp_path, planning=False) as client:
         workload_id, cluster = await deploy(client, env={"WORD": "first"}, **DATA), client.parts.cluster
@@ -100,7 +109,9 @@ async def test_domains_and_schedules_are_deployed_without_the_rest_of_their_file
         before = cluster.whole_spec(workload_id)
         _, tried = await client.ask("POST", "/v1/deployments/domains", newer | {"dry_run": True})
         assert (tried["items"][0]["change"], cluster.whole_spec(workload_id)) == ("adjust", before)
-        for part, fields in (("domains", {"domains"}), ("schedule", {"domains", "backup"})):
+        added = "domains (adds shop.example.org)"
+        scheduled = "backup (0 4 * * *, keeping 7 in backups; before: no schedule)"
+        for part, fields in (("domains", {added}), ("schedule", {added, scheduled})):
             assert (await client.ask("POST", f"/v1/deployments/{part}", newer))[0] == 200
             assert {*changed_fields(before, cluster.whole_spec(workload_id))} == fields
         await client.ask("POST", "/v1/workloads/web/stop", {})

@@ -1,0 +1,64 @@
+"""Lets an app keep its domains and its backup schedule through a restore: neither belongs to a version.
+
+The schedule of the backup could turn backups off or delete some, and its domains could reopen a removed name.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments.stored_requests import deployed
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.domains import place_of
+from swarmlet.coordinator.transfers.restore_plans import current_workload
+from swarmlet.errors import SwarmletError
+from swarmlet.model.names import few
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.workload import WorkloadSpec, with_schedule_of
+from swarmlet.model.workload_requests import SubmitRequest
+
+
+async def checked(context: Context, request: DeployRequest) -> tuple[DeployRequest, list[WorkloadSpec]]:
+    """Return the request of a backup with the settings that its app has now, and its workloads."""
+    now = {name: row.spec for name, row in deployed(context.services.cluster, request).items()}
+    request = replace(request, workloads=tuple(_with_schedule(one, now) for one in request.workloads))
+    whole = replace(request, workloads=tuple(_with_domains(one, now) for one in request.workloads))
+    if whole != request:
+        with contextlib.suppress(SwarmletError):  # the old version cannot have them, which gives a warning
+            return whole, await deploy.checked_specs(context, whole)
+    return request, await deploy.checked_specs(context, request)
+
+
+def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> SubmitRequest:
+    own = now.get(workload.name)
+    if workload.backup and workload.backup.schedule:  # today's schedule may be at another workload of the app
+        specs = [*filter(None, (own, *now.values()))]
+        own = max(specs, key=lambda spec: bool(spec.backup and spec.backup.schedule), default=None)
+    return with_schedule_of(workload, own) if own else workload
+
+
+def _with_domains(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> SubmitRequest:
+    """Return a workload with today's domains, which lead to the ports that they had in its version."""
+    if workload.name not in now:
+        return workload
+    domains, ports = now[workload.name].domains, {place_of(one): one.port for one in workload.domains or ()}
+    kept = domains and tuple(replace(one, port=ports.get(place_of(one), one.port)) for one in domains)
+    return replace(workload, domains=kept)
+
+
+def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[str]:
+    """Yield a warning for each workload whose restored version has other domains than it has now."""
+    for spec in specs:
+        if row := current_workload(cluster, spec):
+            now, then = ({one.name for one in each.domains or ()} for each in (row.spec, spec))
+            for verb, names in (("loses", now - then), ("gets back", then - now)):
+                if names:
+                    yield (
+                        f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
+                        " domains do not work with the restored version"
+                    )
