@@ -142,15 +142,17 @@ class Systemd(Manager):
         self._ask("start", self._unit)
 
     def stop(self) -> None:
-        """Stop the unit."""
-        if self.is_running():
+        """Stop the unit, also in the pause between a failure and its restart."""
+        if self.is_running() or self._ask("is-active", self._unit) == "deactivating":
             self._systemctl("stop", self._unit)
 
     def exit_code(self) -> int | None:
         """Return the exit status of the unit's process, unless the unit runs."""
-        shown = self._ask("show", "--property=SubState,ExecMainStatus", self._unit)
+        shown = self._ask("show", "--property=SubState,MainPID,ExecMainStatus", self._unit)
         facts = dict(line.partition("=")[::2] for line in shown.splitlines())
-        return None if facts.get("SubState") == "running" else int(facts.get("ExecMainStatus") or 1)
+        state = facts.get("SubState", "")
+        is_exiting = state.startswith("stop") and facts.get("MainPID", "0") != "0"  # it has no status yet
+        return None if state == "running" or is_exiting else int(facts.get("ExecMainStatus") or 1)
 
     def output(self) -> str:
         """Return the unit's lines in the journal."""

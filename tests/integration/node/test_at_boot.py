@@ -210,7 +210,7 @@ def test_bad_input_leaves_nothing_half_installed(boot, cluster, files):
     # A setting with which the service cannot start is taken back, and the node goes on.
     wrong = device.run("/var/local/bin/swarmlet join --at-boot --api-port 22", check=False)
     print(wrong.text)
-    assert (wrong.code, "SWL-305" in wrong.text, "SWL-334" in wrong.text) == (1, True, True)
+    assert (wrong.code, "SWL-304" in wrong.text, "SWL-334" in wrong.text) == (1, True, True)
     device.until(CONNECTED.replace("swarmlet", "/var/local/bin/swarmlet"))
     assert "SWL-332" in device.run(join, user=USER, stdin=cluster.token(), check=False).text
 
