@@ -12,7 +12,7 @@ type WorkEvent = { sequence: number; at_ms: number; what: string };
 type BackupPolicy = { schedule: string; timezone?: string; folder?: string; node?: string; keep?: number };
 type Spec = {
   name: string; app?: string; image?: string; command: string[]; port?: number; stop_grace_s: number; pod?: object; container?: { host?: object };
-  backup?: BackupPolicy;
+  kind: string; backup?: BackupPolicy;
   ports?: { port?: number; publish?: number }[]; domains?: { name: string; path?: string }[]; update?: { healthy_for_s: number };
 };
 type Replica = {

@@ -26,7 +26,7 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
     if choice is not None and text_of(choice).lower() == "false":
         text = (
             "is false, so the services are spread over nodes and can reach each other by name only on TCP "
-            "ports"
+            "ports. Unless nodes connect directly, connections between them need the coordinator"
         )
         lost.append(choice.fault(text))
         return True

@@ -86,7 +86,7 @@ class Life:
     def __init__(self, estate: Estate, tab: Tab) -> None:
         self._estate, self._home, self._tab, self._page = estate, estate.home, tab, tab.page
 
-    def visit(self, note: str = "") -> str:
+    def visit(self, note: str = "", name: str = "board.local") -> str:
         """Return the page that a visitor of the domain gets, who may leave a note."""
         with (
             socket_on(self._home.desk) as connection,
@@ -94,7 +94,7 @@ class Life:
         ):
             connection.settimeout(15)
             connection.connect((self._home.host("mini").address, 80))
-            client = http.client.HTTPConnection("board.local")
+            client = http.client.HTTPConnection(name)
             client.sock = connection
             client.request("POST" if note else "GET", "/", note or None)
             with client.getresponse() as answer:
@@ -158,6 +158,29 @@ class Life:
         expect(page.get_by_text("recovered board")).to_be_visible()
         self.shows("buy milk")
 
+    def use_a_copy(self) -> None:
+        page = self._tab.open("apps/board/backups")
+        page.get_by_role("button", name="Restore the backup").first.click()
+        page.get_by_label("Restore as a copy named").fill("copy")
+        button(page, "Restore copy")
+        page.get_by_role("link", name="Go to copy").click()
+        self._tab.open("apps/copy/domains").get_by_role("textbox", name="Domain", exact=True).fill(
+            "copy.local"
+        )
+        button(page, "Add domain")
+        button(page, "Save and deploy")
+        eventually(lambda: "buy milk" in self.visit(name="copy.local"), "the notes of the copy", 90)
+        button(self._tab.open("apps/copy/backups"), "Save schedule")
+        button(page, "Save and deploy")
+        expect(page.get_by_text("keeping the last 7 backups")).to_be_visible()
+        Editor(self._tab.open("apps/copy/file")).fill(COMPOSE)
+        button(page, "Check")
+        expect(page.get_by_text("This file is for the app board, not for copy")).to_be_visible()
+        look(self._tab, "copy")
+        self._tab.errors[:] = [
+            one for one in self._tab.errors if "status of 400" not in one
+        ]  # those refusals
+
     def remove(self) -> None:
         button(self._tab.open("apps/board"), "Remove")
         expect(self._page.get_by_label("Also permanently delete")).to_be_disabled()
@@ -193,4 +216,5 @@ def test_an_app_lives_its_whole_life_in_the_dashboard(tmp_path: Path) -> None:
         life.recover()
         life.schedule_backups("0 3 * * *")
         life.shows("buy milk")
+        life.use_a_copy()
         life.remove()

@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first, shown_name
 from swarmlet.coordinator.store import pasted_files, revisions
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
-from swarmlet.errors import invalid_request
+from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.pasted_file import LONGEST_KEPT, FileSource, FileView, KeptFile
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.responses import View
@@ -98,6 +98,7 @@ async def file_of(context: Context, ref: str) -> FileView:
     Raises:
         SwarmletError: ``SWL-608``: the sender may read no text of an app that may come from a Compose file
             or from manifests; no pasted file can say the workload; or the sender may not read its variables.
+            It has the field ``no_file`` if nobody could get a file.
     """
     row = lookup.workload(context, ref)
     name = pasted_files.name_of(row.spec.app, row.spec.name)
@@ -123,9 +124,11 @@ async def file_of(context: Context, ref: str) -> FileView:
         if context.access.scope:
             detail = "the cluster does not save or show files for restricted users"
             raise invalid_request(detail, "edit your own copy of the file, and deploy it again")
-        raise invalid_request(
-            f"the cluster has no file for {name}, because the app was deployed without saving one",
-            "run  stratoswarm deploy  with the app's file again, or paste the file into the dashboard",
+        raise error(
+            Code.REQUEST_REFUSED,
+            detail=f"the cluster has no file for {name}, because it was restored, or deployed without one",
+            hint=f"deploy a file whose app is named {name}, from the command line or in the dashboard",
+            no_file="yes",
         )
     return await _generated(context, row)
 
@@ -143,7 +146,8 @@ async def _generated(context: Context, row: WorkloadRecord) -> FileView:
     spec = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted or 1)
     text = await asyncio.to_thread(deploy_file_of, spec)
     if text is None:
-        raise invalid_request(f"{shown} has settings that a pasted file cannot express", hint)
+        detail = f"{shown} has settings that a pasted file cannot express"
+        raise error(Code.REQUEST_REFUSED, detail=detail, hint=hint, no_file="yes")
     return FileView(text=text)
 
 

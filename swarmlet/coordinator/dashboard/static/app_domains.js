@@ -17,7 +17,8 @@ const PLAIN = { spellcheck: false, autocapitalize: "none", autocomplete: "off" }
 export function Domains({ app }) {
   const may = useMay();
   const [change, confirmation] = useFileChange(app);
-  const mayChange = may("operator", true);
+  const isStopped = app.state === "stopped";
+  const mayChange = may("operator", true) && !isStopped;
   const domains = app.workloads.flatMap((one) => (one.spec.domains || []).map(({ name, path = "/" }) => (
     { one, name, path, seen: one.network?.domains.find((domain) => domain.name === name && domain.path === path) })));
   const published = app.workloads.filter((one) => one.spec.ports?.some((port) => port.publish));
@@ -30,14 +31,15 @@ export function Domains({ app }) {
       <th scope="row"><strong>${isOpen ? html`<a href=${seen.url} target="_blank" rel="noopener noreferrer">${address}</a>` : address}</strong></th>
       ${cell("Status", html`<${State} of=${seen ? STATES[seen.state] : "stopped"} words=${seen?.state} />`)}${cell("Service", ownName(one))}
       ${cell("Certificate", html`${seen?.expires_ms && html`<p><${Icon} name="lock" /> ${seen.issuer}, valid until ${new Date(seen.expires_ms).toLocaleDateString([], { dateStyle: "medium" })}</p>`}
-        ${seen?.why ? html`<p class="quiet">${seen.why}</p>` : !seen?.expires_ms && "none yet"}`, "text")}
+        ${seen?.why ? html`<p class="quiet">${seen.why}</p>` : !seen?.expires_ms && (seen ? "none yet" : "–")}`, "text")}
       <td class="actions">${mayChange && html`<button type="button" class="danger" aria-label="Remove ${address}" onClick=${remove}>Remove</button>`}</td></tr>`;
   };
   return html`<div>${may("viewer", true) && html`<${Proxy} />`}</div>
     <h2>Domains</h2>
     <div>${domains.length ? html`<${Table} name="Domains" columns=${["Domain", "Status", "Service", "Certificate", "Action"]}>${domains.map(row)}<//>`
     : html`<${Empty} icon="globe" title="No domains yet">A domain gives a service an address such as https://shop.example.com, with a certificate.<//>`}</div>
-    <div>${mayChange && html`<${NewDomain} key=${domains.length} app=${app} change=${change} />`}</div>
+    <div>${mayChange && html`<${NewDomain} key=${domains.length} app=${app} change=${change} />`}
+      ${isStopped && html`<p class="quiet">Domains can be changed after ${app.name} is started.</p>`}</div>
     ${confirmation}
     <div>${published.length > 0 && html`<h2>Published ports</h2><${Table} name="Published ports" columns=${["Service", "Ports", "Address"]}>
       ${published.map((one) => html`<tr key=${one.workload_id}><th scope="row">${ownName(one)}</th>

@@ -86,6 +86,10 @@ export function Deploy({ query: { edit: id = "" }, app }) {
   };
   const checkIt = (given, prune = false) => work({ busy: "Checking ..." }, async (_, isCurrent) => {
     const checked = await check(given, prune);
+    const named = checked.request?.app;
+    if (app && !app.single && named && named !== app.name) {
+      return { failure: { what: `This file is for the app ${named}, not for ${app.name}`, next: `Change its name to ${app.name}, or paste it under Apps > Deploy an app` } };
+    }
     if (checked.compose && isCurrent()) setFile(drafts.set(key, { ...given, text: checked.compose }).get(key));
     return { checked };
   });
@@ -101,7 +105,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
     const saved = await fileOf(id, app);
     drafts.delete(key);
     setFile(saved);
-    return saved.read_only ? {} : { checked: await check(saved, false) };
+    return saved.read_only || !saved.text ? {} : { checked: await check(saved, false) };
   });
   useEffect(() => { if (!file) load(); }, []);
   const typed = useFaults(file || EMPTY, drafts.has(key));
@@ -134,7 +138,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
     <div class="results">
       ${file.read_only && html`<h2>This file cannot be edited here</h2><p class="panel">${file.read_only}</p>`}
       ${file.note && !seen.done && html`<p class="panel">${file.note}</p>`}
-      ${Object.keys(seen).length === 0 && !file.read_only && html`<${Idle} isEmpty=${!file.text} begin=${(text) => edit({ text })} />`}
+      ${Object.keys(seen).length === 0 && !file.read_only && html`<${Idle} isEmpty=${!file.text && !app} begin=${(text) => edit({ text })} />`}
       <div aria-live="polite">${seen.busy && html`<p class="quiet">${seen.busy}</p>`}<${Failure} why=${seen.failure} />
         ${seen.checked && html`<${Checked} of=${seen.checked} file=${file} selectLine=${selectLine} deploy=${deployIt}
           choose=${(choice) => checkIt(edit({ ...file, ...choice }))} prune=${(isOn) => checkIt(file, isOn)} />`}</div>
@@ -145,6 +149,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
 
 function Origin({ of: file, isEdited }) {
   if (isEdited) return "Edited, not deployed yet";
+  if (!file.text) return "";
   return file.kept_by ? html`Deployed by ${file.kept_by} <${Moment} ms=${file.kept_ms} />` : "Generated from the workload's settings";
 }
 

@@ -15,9 +15,13 @@ const COPY_MS = 500;
  * @typedef {(text: string, arriving?: Arriving[]) => void} Tell
  */
 
-/** Returns the saved file of a workload. That of a privileged app is read with the privileges that the app has. @param {string} id @param {App} [app] */
+/** Returns the saved file of a workload, or an empty one for an app without any. It is read with the privileges that the app has. @param {string} id @param {App} [app] */
 export async function fileOf(id, app) {
-  const file = await ask("GET", `/v1/workloads/${encodeURIComponent(id)}/file`);
+  const file = await ask("GET", `/v1/workloads/${encodeURIComponent(id)}/file`).catch((why) => {
+    if (!app || !why.fields?.no_file) throw why;
+    const note = `The cluster has no file for ${app.name}. That happens after a restore, for example. To update the app, paste a file that has its name.`;
+    return { text: "", variables: "", project: app.single ? "" : app.name, note };
+  });
   return { ...file, hasPrivileges: Boolean(app?.workloads.some((one) => one.spec.container?.host)) };
 }
 

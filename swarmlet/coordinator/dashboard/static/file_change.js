@@ -47,6 +47,17 @@ async function edited(app, file, edit) {
   return { text, request: { ...after, workloads } };
 }
 
+/** Returns the request for an edit of an app that has no file, such as a restored copy. @param {App} app @param {Edit} edit */
+function withoutFile(app, { service, add_domain: added, remove_domain: removed, backup }) {
+  if (app.workloads.some((one) => one.spec.pod)) throw new Refusal({ what: `${app.name} comes from Kubernetes manifests`, next: "Make the change there" });
+  const address = added || removed;
+  const workloads = app.workloads.filter((one) => !service || ownName(one) === service).map((one) => {
+    const domains = [...(one.spec.domains || []).filter((domain) => address && !has([address], domain)), ...(added ? [added] : [])];
+    return { name: ownName(one), kind: one.spec.kind, domains: domains.length ? domains : undefined, backup: backup || undefined };
+  });
+  return { app: app.single ? undefined : app.name, workloads };
+}
+
 /**
  * Returns a function that checks an edit, and the element that asks for its confirmation.
  * @param {App} app
@@ -63,14 +74,15 @@ export function useFileChange(app) {
     const next = `${byHand}, and then run  stratoswarm deploy`;
     const file = await fileOf(app.workloads[0].workload_id, app).catch((why) => { throw new Refusal({ ...why, what: why.what, next }); });
     if (file.read_only) throw new Refusal({ what: file.read_only, next });
-    const { text, request } = await edited(app, file, edit);
+    const { text, request } = file.text ? await edited(app, file, edit) : { text: "", request: withoutFile(app, edit) };
     const path = `/v1/deployments/${"backup" in edit ? "schedule" : "domains"}`;
     setChecked({ path, request, plan: await ask("POST", path, { ...request, dry_run: true }), file: { ...file, text } });
   });
   const apply = () => task.run("Saving ...", async () => {
     const { text, variables, project, note, source } = checked.file;
     await ask("POST", checked.path, checked.request);
-    const unsaved = await saveFile(app.workloads[0].workload_id, { text, variables, project: project || undefined, partly: Boolean(note) });
+    const unsaved = !text ? [`${app.name} has no saved file. If you deploy one later, it needs this change too.`]
+      : await saveFile(app.workloads[0].workload_id, { text, variables, project: project || undefined, partly: Boolean(note) });
     setWarnings([...unsaved, ...(source === "command" ? ["Copy this change from the File tab into your own file. Otherwise your next  stratoswarm deploy  will undo it."] : [])]);
     setChecked(null);
   });

@@ -31,10 +31,12 @@ export function Transfer({ of: one, again }) {
   const isAdmin = useMay()("admin");
   const cancel = async () => await change("DELETE", `/v1/transfers/${one.id}`, {}) && again();
   return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"}><${Icon} name=${one.code ? "circle-x" : one.ended ? "circle-check" : "loader-circle"} /></span>
-    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && " failed"}: ${[stageOf(one), ...one.warnings].join("; ")}
+    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && " failed"}: ${stageOf(one)}
+    ${one.restored && html` <a href="#/apps/${encodeURIComponent(one.restored)}">Go to ${one.restored}</a>`}
     ${one.size > 0 && html` <progress aria-label=${one.name} value=${one.done} max=${one.size} /> <span aria-hidden="true">${size(one.done)} of ${size(one.size)}</span>`}
     ${one.can_cancel && isAdmin && html` <button type="button" aria-label="Cancel ${one.name}" onClick=${cancel}>Cancel</button>`}
-    ${one.recovery?.length === 0 && one.notes.length > 0 && html`<p class="quiet">${one.notes.join("; ")}</p>`}
+    ${one.warnings.map((text) => html`<p class="warn">${text}</p>`)}
+    ${one.recovery?.length === 0 && one.notes.map((text) => html`<p class="quiet">${text}</p>`)}
     ${adviceFor(one) && html`<${Advice} text=${adviceFor(one)} />`}<${Failure} why=${failure} /></li>`;
 }
 
