@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -42,7 +43,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         (folder := made.directory / "backups").mkdir()
         folder.chmod(0o777)
         made.device("pi", token=made.token())
-        made.device("nas", token=made.token(), SWARM_FOLDERS=f"backups={folder}")
+        made.nas = made.device("nas", token=made.token(), SWARM_FOLDERS=f"backups={folder}")
         for name in ("pi", "nas"):
             made.wait_state(name, "ready")
         (file := made.directory / "diary.yaml").write_text(FILE)
@@ -207,6 +208,23 @@ def test_a_viewer_is_offered_no_change(world: World, browser: Browser) -> None:
         expect(page.get_by_role("main").get_by_role("button")).to_have_text(
             ["Hide logs", "Full log", "Download"]
         )
+
+
+def test_a_restore_that_a_restart_interrupts_does_not_vanish(world: World, tab: Tab) -> None:
+    page = tab.open("apps/diary/backups")
+    page.get_by_role("button", name="Restore the backup").click()
+    world.nas.process.send_signal(signal.SIGSTOP)  # it has the backup
+    try:
+        button(page, "Restore diary")
+        expect(page.get_by_role("button", name="Cancel the restore of diary")).to_be_visible()
+        world.coordinator.kill()
+    finally:
+        world.nas.process.send_signal(signal.SIGCONT)
+    world.start_coordinator()
+    expect(page.get_by_text("The restore of diary was interrupted")).to_be_visible()
+    for name in ("pi", "nas"):
+        world.wait_state(name, "ready")
+    tab.errors.clear()  # of the time without a coordinator
 
 
 def test_a_stopped_app_stays_listed_and_its_removal_asks_about_the_data(world: World, tab: Tab) -> None:

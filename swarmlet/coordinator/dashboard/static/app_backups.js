@@ -117,6 +117,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
   const [schedule, setSchedule] = useState(policy?.schedule || "0 4 * * *");
   const [isCustom, setCustom] = useState(!Object.hasOwn(SCHEDULES, schedule));
   const [, place] = places.find(([one]) => one === title) || places[0];
+  const isStopped = app.state === "stopped";
   const timezone = policy ? policy.timezone || "UTC" : Intl.DateTimeFormat().resolvedOptions().timeZone;
   /** @param {SubmitEvent & { target: HTMLFormElement }} event */
   const submit = (event) => {
@@ -138,7 +139,8 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
         <label>Folder <select value=${title} onChange=${(/** @type {FieldEvent} */ event) => setTitle(event.target.value)}>
           ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
         <label>Backups to keep <input name="keep" type="number" min="1" max="1000" required defaultValue=${policy?.keep || 7} /></label>
-        <button class="primary">Save schedule</button>
-        ${policy && html`<button type="button" onClick=${() => change({ backup: null }, "remove the schedule from x-backup in your file")}>Turn off</button>`}</div>
+        <button class="primary" disabled=${isStopped}>Save schedule</button>
+        ${isStopped && html`<span class="quiet">The schedule can be changed after ${app.name} is started.</span>`}
+        ${policy && !isStopped && html`<button type="button" onClick=${() => change({ backup: null }, "remove the schedule from x-backup in your file")}>Turn off</button>`}</div>
       ${homes.has(place.node) && html`<p class="warn">${place.node} also has this app's data. If that node is lost, so are these backups.</p>`}</form>`;
 }

@@ -8,15 +8,27 @@ import { recordedMs, spoken, useEvents } from "./durations.js";
 import { Icon } from "./icon.js";
 import { Rollout } from "./rollout.js";
 
+const ROLLBACK_MS = 2000;
+
 /** @typedef {{ workload: Workload, version: Version }} Part */
 
 /**
- * Returns the deployments, the newest first. The versions of one deployment have the same time.
+ * Returns the deployments, the newest first. The versions of one deployment have the same time; a rollback makes
+ * them one after the other.
  * @param {Part[]} parts
  */
 function deploymentsOf(parts) {
   const times = [...new Set(parts.map(({ version }) => version.at_ms || 0))].sort((a, b) => b - a);
-  return times.map((at) => ({ at, parts: parts.filter(({ version }) => (version.at_ms || 0) === at) }));
+  /** @type {{ at: number, parts: Part[] }[]} */
+  const deployments = [];
+  for (const at of times) {
+    const own = parts.filter(({ version }) => (version.at_ms || 0) === at);
+    const later = deployments.at(-1);
+    const belongs = own.every(({ workload, version }) => version.version > 1 && later?.parts.every((one) => one.workload !== workload && one.version.by === version.by));
+    if (later && belongs && later.at - at < ROLLBACK_MS) later.parts.unshift(...own);
+    else deployments.push({ at, parts: own });
+  }
+  return deployments;
 }
 
 /**

@@ -15,8 +15,18 @@ const COPY_MS = 500;
  * @typedef {(text: string, arriving?: Arriving[]) => void} Tell
  */
 
+/** @type {Promise<unknown>} Between a deployment and the saving of its file, the saved file would seem to be out of date. */
+let changing = Promise.resolve();
+
+/** Lets {@link fileOf} wait for a change of a file. @template T @param {Promise<T>} change */
+export function beforeReading(change) {
+  changing = change.catch(() => {});
+  return change;
+}
+
 /** Returns the saved file of a workload, or an empty one for an app without any. It is read with the privileges that the app has. @param {string} id @param {App} [app] */
 export async function fileOf(id, app) {
+  await changing;
   const file = await ask("GET", `/v1/workloads/${encodeURIComponent(id)}/file`).catch((why) => {
     if (!app || !why.fields?.no_file) throw why;
     const note = `The cluster has no file for ${app.name}. That happens after a restore, for example. To update the app, paste a file that has its name.`;

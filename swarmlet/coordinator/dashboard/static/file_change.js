@@ -5,7 +5,7 @@ import { html, useState } from "./vendor/preact.js";
 import { ask, Refusal } from "./wire.js";
 import { Failure, useTask } from "./parts.js";
 import { ownName } from "./apps.js";
-import { fileOf, saveFile, translate } from "./deploying.js";
+import { beforeReading, fileOf, saveFile, translate } from "./deploying.js";
 import { Plan, Warnings } from "./plan.js";
 
 /**
@@ -78,14 +78,15 @@ export function useFileChange(app) {
     const path = `/v1/deployments/${"backup" in edit ? "schedule" : "domains"}`;
     setChecked({ path, request, plan: await ask("POST", path, { ...request, dry_run: true }), file: { ...file, text } });
   });
-  const apply = () => task.run("Saving ...", async () => {
+  const save = async () => {
     const { text, variables, project, note, source } = checked.file;
     await ask("POST", checked.path, checked.request);
     const unsaved = !text ? [`${app.name} has no saved file. If you deploy one later, it needs this change too.`]
       : await saveFile(app.workloads[0].workload_id, { text, variables, project: project || undefined, partly: Boolean(note) });
     setWarnings([...unsaved, ...(source === "command" ? ["Copy this change from the File tab into your own file. Otherwise your next  stratoswarm deploy  will undo it."] : [])]);
     setChecked(null);
-  });
+  };
+  const apply = () => task.run("Saving ...", () => beforeReading(save()));
   return [begin, html`<div aria-live="polite">${task.busy && html`<p class="quiet">${task.busy}</p>`}<${Failure} why=${task.failure} />
     ${checked && html`<section class="panel confirm" aria-label="Confirm the change"><${Plan} of=${checked.plan} /><${Warnings} list=${checked.plan.warnings} />
       <div class="tools"><button type="button" class="primary" onClick=${apply}>Save and deploy</button>

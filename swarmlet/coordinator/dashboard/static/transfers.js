@@ -7,6 +7,22 @@ import { Advice, Failure, inOrder, size, useAnswer, useChange, useMay } from "./
 const TRANSFER_MS = 1000;
 const REFUSED = "SWL-608";
 const DAMAGED = "SWL-573";
+const INTERRUPTED = {
+  ended: true, code: "SWL-582", stage: "the coordinator has restarted, so this may or may not be complete", size: 0, can_cancel: false, notes: [],
+  recovery: [], fields: { hint: "no volume is partly written; to be sure that it is done, do it again" },
+};
+// The transfers that this page last saw running. A coordinator forgets them when it restarts.
+const unfinished = new Map();
+
+/** Returns the coordinator's transfers, after those that it has forgotten before they ended. */
+function withInterrupted(items) {
+  for (const one of items) {
+    if (one.ended) unfinished.delete(one.id);
+    else unfinished.set(one.id, one);
+  }
+  const forgotten = [...unfinished.values()].filter(({ id }) => !items.some((one) => one.id === id));
+  return [...forgotten.map((one) => ({ ...one, ...INTERRUPTED })), ...items];
+}
 
 /**
  * Returns the last transfers as rows, what asks for them at once, and their list; `ended` is called when none is under way any more.
@@ -15,7 +31,7 @@ const DAMAGED = "SWL-573";
  */
 export function useTransfers(ended, choose = (/** @type {any[]} */ all) => all) {
   const [transfers, , again] = useAnswer("/v1/transfers");
-  const items = choose(transfers?.items || []);
+  const items = choose(transfers ? withInterrupted(transfers.items) : []);
   const isBusy = items.some((one) => !one.ended);
   useEffect(() => {
     const id = isBusy && setInterval(again, TRANSFER_MS);
@@ -31,7 +47,7 @@ export function Transfer({ of: one, again }) {
   const isAdmin = useMay()("admin");
   const cancel = async () => await change("DELETE", `/v1/transfers/${one.id}`, {}) && again();
   return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"}><${Icon} name=${one.code ? "circle-x" : one.ended ? "circle-check" : "loader-circle"} /></span>
-    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && " failed"}: ${stageOf(one)}
+    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && (one.code === INTERRUPTED.code ? " was interrupted" : " failed")}: ${stageOf(one)}
     ${one.restored && html` <a href="#/apps/${encodeURIComponent(one.restored)}">Go to ${one.restored}</a>`}
     ${one.size > 0 && html` <progress aria-label=${one.name} value=${one.done} max=${one.size} /> <span aria-hidden="true">${size(one.done)} of ${size(one.size)}</span>`}
     ${one.can_cancel && isAdmin && html` <button type="button" aria-label="Cancel ${one.name}" onClick=${cancel}>Cancel</button>`}
