@@ -427,6 +427,14 @@ def with_domains_of(workload: _Fields, other: WorkloadFields) -> _Fields:
     return msgspec.structs.replace(workload, domains=other.domains)
 
 
+def with_current_domains(earlier: _Fields, current: WorkloadFields) -> _Fields:
+    """Return an earlier version with today's domains, which lead to the ports that they had in it."""
+    replace, domains = msgspec.structs.replace, current.domains
+    ports = {(one.name, one.path): one.port for one in earlier.domains or ()}
+    kept = domains and tuple(replace(one, port=ports.get((one.name, one.path), one.port)) for one in domains)
+    return replace(earlier, domains=kept)
+
+
 def with_schedule_of(workload: _Fields, other: WorkloadFields) -> _Fields:
     """Return a workload with the backup schedule of another; its backup command belongs to its version."""
     own = workload.backup or BackupPolicy()

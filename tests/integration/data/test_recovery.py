@@ -172,6 +172,10 @@ def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Runni
     assert world.workload("db")["spec"]["constraints"] == ["name==mini"]
     world.stratoswarm_ok("volume", "restore", "git", "--folder", "backups", "--as", "copy")
     assert node_of(world, "copy%2Fdb") == ["mini"]
+    (file := world.directory / "copy.json").write_text(
+        json.dumps({"app": "copy", "workloads": {"db": service("nas")}})
+    )
+    assert "the data is on mini now" in world.stratoswarm("deploy", str(file), "--dry-run").stderr
 
 
 def test_an_app_keeps_its_domains_and_schedule_through_restores_and_a_recovery(

@@ -22,7 +22,7 @@ from swarmlet.model.workload import WorkloadSpec
 
 
 def refuse(cluster: ClusterState, diffs: Iterable[Difference]) -> None:
-    """Refuse a new pin to a node that has an old copy of a volume, as the file from before a recovery has.
+    """Refuse a new pin to a node that the data has left, as the file from before a recovery has.
 
     Raises:
         SwarmletError: ``SWL-608``.
@@ -32,8 +32,8 @@ def refuse(cluster: ClusterState, diffs: Iterable[Difference]) -> None:
         if pin and (moved := _moved_volume(cluster, spec)):
             volume, home = moved
             raise invalid_request(
-                f"{spec.own_name} is pinned to {pin.value}, which has only an old copy of its volume"
-                f" {volume}; the data is on {home} now",
+                f"{spec.own_name} is pinned to {pin.value}, which does not have the current copy of its"
+                f" volume {volume}; the data is on {home} now",
                 f"replace {pin.value} with {home} in the constraints of {spec.own_name} in the file, and"
                 " deploy it again",
             )
@@ -56,12 +56,14 @@ def _new_pin(spec: WorkloadSpec, row: WorkloadRecord | None) -> Constraint | Non
 
 
 def _moved_volume(cluster: ClusterState, spec: WorkloadSpec) -> tuple[str, str] | None:
-    """Return a volume of which the pinned node has only an old copy, and the node that has the data."""
+    """Return a volume and its node, if the pinned node is gone or has only an old copy of it."""
+    pinned = [node for node in cluster.nodes.values() if is_pinned_to(spec, node)] if spec.volumes else []
+    is_gone = pinned and not any(node.state in HEARD_OF for node in pinned)
     for volume in spec.volumes:
         copies = cluster.homes.copies(key_of(spec, 0, volume))
         nodes = [cluster.nodes[uid] for uid in sorted(copies, key=lambda uid: -copies[uid].used_ms)]
         if not nodes or copies[nodes[0].node_uid].lost or is_pinned_to(spec, nodes[0]):
             continue
-        if any(is_pinned_to(spec, node) for node in nodes):
+        if is_gone or any(is_pinned_to(spec, node) for node in nodes):
             return volume.name, nodes[0].name
     return None

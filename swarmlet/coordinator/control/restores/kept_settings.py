@@ -14,12 +14,11 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.stored_requests import deployed
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.domains import place_of
 from swarmlet.coordinator.transfers.restore_plans import current_workload
 from swarmlet.errors import SwarmletError
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.workload import WorkloadSpec, with_schedule_of
+from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -27,7 +26,10 @@ async def checked(context: Context, request: DeployRequest) -> tuple[DeployReque
     """Return the request of a backup with the settings that its app has now, and its workloads."""
     now = {name: row.spec for name, row in deployed(context.services.cluster, request).items()}
     request = replace(request, workloads=tuple(_with_schedule(one, now) for one in request.workloads))
-    whole = replace(request, workloads=tuple(_with_domains(one, now) for one in request.workloads))
+    whole = replace(
+        request,
+        workloads=tuple(with_current_domains(one, now.get(one.name, one)) for one in request.workloads),
+    )
     if whole != request:
         with contextlib.suppress(SwarmletError):  # the old version cannot have them, which gives a warning
             return whole, await deploy.checked_specs(context, whole)
@@ -40,15 +42,6 @@ def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> 
         specs = [*filter(None, (own, *now.values()))]
         own = max(specs, key=lambda spec: bool(spec.backup and spec.backup.schedule), default=None)
     return with_schedule_of(workload, own) if own else workload
-
-
-def _with_domains(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> SubmitRequest:
-    """Return a workload with today's domains, which lead to the ports that they had in its version."""
-    if workload.name not in now:
-        return workload
-    domains, ports = now[workload.name].domains, {place_of(one): one.port for one in workload.domains or ()}
-    kept = domains and tuple(replace(one, port=ports.get(place_of(one), one.port)) for one in domains)
-    return replace(workload, domains=kept)
 
 
 def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[str]:

@@ -27,7 +27,7 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.versions import RollbackRequest, VersionList, VersionView
 from swarmlet.model.views import WorkloadView
-from swarmlet.model.workload import with_schedule_of
+from swarmlet.model.workload import with_current_domains, with_schedule_of
 
 
 async def listing(context: Context, ref: str) -> VersionList:
@@ -53,7 +53,7 @@ async def listing(context: Context, ref: str) -> VersionList:
 
 
 async def roll_back(context: Context, ref: str, request: RollbackRequest) -> WorkloadView:
-    """Deploy an earlier version as a new one, with today's replicas, backup schedule and secrets.
+    """Deploy an earlier version as a new one, with today's replicas, domains, backup schedule and secrets.
 
     Raises:
         SwarmletError: ``SWL-608``: the version, its files or its pushed image are no longer kept.
@@ -61,7 +61,7 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
     row, services = scaling.changeable(context, ref, "rolled back"), context.services
     record = await _runnable(context, row, request.version)
     spec = with_schedule_of(replace(record.spec, replicas=row.wanted), row.spec)
-    spec = old_pins.corrected(services.cluster, spec, row)
+    spec = old_pins.corrected(services.cluster, with_current_domains(spec, row.spec), row)
     services.publishing.refuse_taken([spec])
     refuse_going_back(row.spec, spec)
     old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])

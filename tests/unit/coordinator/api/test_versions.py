@@ -93,13 +93,14 @@ async def test_a_rollback_keeps_settings_that_made_no_version(tmp_path, way: str
         assert (spec.env["WORD"], spec.backup.folder, len(spec.domains)) == ("first", "backups", 1)
 
 
-async def test_an_earlier_version_does_not_turn_backups_off(tmp_path) -> None:
+async def test_an_earlier_version_gets_todays_domains_and_schedule(tmp_path) -> None:
     async with api(tmp_path, planning=False) as client:
-        workload_id = await deploy(client, env={"WORD": "first"}, **DATA)
-        await deploy(client, env={"WORD": "second"}, backup=SETTINGS["backup"], **DATA)
+        workload_id = await deploy(client, env={"WORD": "first"}, domains=[{"name": "old.local"}], **DATA)
+        await deploy(client, env={"WORD": "second"}, **SETTINGS, **DATA)
         await client.ask("POST", "/v1/workloads/web/rollback", {"version": 1})
         spec = client.parts.cluster.whole_spec(workload_id)
         assert (spec.env["WORD"], spec.backup.schedule) == ("first", "0 4 * * *")
+        assert [one.name for one in spec.domains] == ["shop.example.org"]
 
 
 async def test_domains_and_schedules_are_deployed_without_the_rest_of_their_file(tmp_path) -> None:
