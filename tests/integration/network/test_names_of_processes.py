@@ -28,7 +28,10 @@ async def copy(source, sink):
         sink.write(data)
         await sink.drain()
     sink.write_eof()
+tasks = set()  # asyncio holds a task only weakly once its client has stopped sending
 async def serve(reader, writer):
+    tasks.add(task := asyncio.current_task())
+    task.add_done_callback(tasks.discard)
     verb, _, word = (await reader.readline()).decode().strip().partition(" ")
     try:
         if verb == "to":
