@@ -252,7 +252,7 @@ def test_a_recovered_app_that_crashes_is_not_rolled_back_to_its_lost_node(world:
     says(world, "db", "starts: nas mini.")
     eventually(lambda: "web keeps restarting" in world.stratoswarm("problems").stdout, "its problem", 90)
     assert "no earlier version" in world.stratoswarm("update", "revert", "db").stderr
-    assert "the data is on mini now" in world.stratoswarm("update", "revert", "db", "--to", "1").stderr
+    world.stratoswarm_ok("update", "revert", "db", "--to", "1")
     for name in ("db", "web"):
         assert world.workload(name)["spec"]["constraints"] == ["name==mini"]
     assert node_of(world, "db") == ["mini"]
