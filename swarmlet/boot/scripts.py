@@ -50,7 +50,8 @@ while :; do
   code=$?
   echo "{ENDED}$code"
   case $code in 0 | 2 | 4) exit $code ;; esac
-  sleep $((code == 137 ? 1 : 5)) &
+  case $code in 134 | 137 | 143) pause=1 ;; *) pause=5 ;; esac # short after SIGABRT, SIGKILL and SIGTERM
+  sleep $pause &
   wait $!
 done
 """
