@@ -152,7 +152,7 @@ def _announce(
     for tree, name in choice.trees.items():
         if node := plan.nodes.get(name):
             on_nodes[node][tree] = name
-            target.say(f"{short_name(name)} ({amount(sizes[tree])}) will be restored to {node}")
+            target.say(f"restoring {short_name(name)} ({amount(sizes[tree])}) to {node}")
         else:
             missing = name.split("/")[2].removeprefix("on-")
             target.warn(f"{short_name(name)} is skipped: this cluster has no node {missing}")

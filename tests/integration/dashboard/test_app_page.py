@@ -175,6 +175,25 @@ def test_a_domain_is_written_into_the_file_and_removed_from_it(world: World, tab
     assert not world.workload("web")["spec"].get("domains")
 
 
+def test_check_warns_of_a_draft_that_is_older_than_the_saved_file(tab: Tab) -> None:
+    editor = Editor(page := tab.open("apps/diary/file"))
+    expect(editor.box).to_contain_text("own comment")
+    editor.fill(f"{editor.text}# a draft\n")
+    page.get_by_role("link", name="Domains", exact=True).click()
+    page.get_by_role("textbox", name="Domain", exact=True).fill("draft.local")
+    button(page, "Add domain")
+    button(page, "Save and deploy")
+    expect(page.get_by_role("region", name="Domains")).to_contain_text("draft.local")
+    page.get_by_role("link", name="File", exact=True).click()
+    button(page, "Check")
+    expect(page.get_by_text("The saved file has changed since you began editing")).to_be_visible()
+    button(page, "Discard changes")
+    expect(editor.box).to_contain_text("draft.local")
+    button(tab.open("apps/diary/domains"), "Remove draft.local")
+    button(page, "Save and deploy")
+    expect(page.get_by_text("No domains yet")).to_be_visible()
+
+
 def test_one_domain_changes_at_a_time_while_the_file_has_other_ones(world: World, tab: Tab) -> None:
     saved, file = world.ask("/v1/workloads/web/file")["text"], world.directory / "domains.yaml"
     for number, names in enumerate(("[old.local, kept.local]", "[new.local, later.local]")):

@@ -47,6 +47,7 @@ volumes:
 ];
 const EMPTY = { text: "", variables: "", project: "" };
 const NO_CHOICES = { privileged: false, useShared: false, noCopy: undefined };
+const STALE = "The saved file has changed since you began editing, for example by a new domain. Deploying your text undoes that change. To keep it, choose Discard changes and edit again.";
 // Unsaved edits by the workload that they are for. They may have passwords, so the browser never stores them.
 const drafts = new Map();
 
@@ -91,20 +92,23 @@ export function Deploy({ query: { edit: id = "" }, app }) {
       return { failure: { what: `This file is for the app ${named}, not for ${app.name}`, next: `Change its name to ${app.name}, or paste it under Apps > Deploy an app` } };
     }
     if (checked.compose && isCurrent()) setFile(drafts.set(key, { ...given, text: checked.compose }).get(key));
-    return { checked };
+    const saved = id ? await fileOf(id, app).catch(() => null) : null;
+    const isStale = saved?.text && saved.text !== given.base && saved.text !== given.text;
+    return { checked: isStale ? { ...checked, warnings: [STALE, ...checked.warnings] } : checked };
   });
   const deployIt = (checked) => {
     const name = checked.plan.app || checked.plan.items[0]?.name || "";
     work({ preparing: { name, text: "Preparing ..." } }, async (show) => {
       const done = await deploy(checked, (text, arriving) => show({ preparing: { name, text, arriving } }), mayKeep);
       drafts.delete(key);
+      setFile((deployed) => ({ ...deployed, base: deployed.text }));
       return { done: { ...done, name } };
     });
   };
   const load = () => work({ busy: "Loading ..." }, async () => {
     const saved = await fileOf(id, app);
     drafts.delete(key);
-    setFile(saved);
+    setFile({ ...saved, base: saved.text });
     return saved.read_only || !saved.text ? {} : { checked: await check(saved, false) };
   });
   useEffect(() => { if (!file) load(); }, []);
@@ -150,7 +154,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
 function Origin({ of: file, isEdited }) {
   if (isEdited) return "Edited, not deployed yet";
   if (!file.text) return "";
-  return file.kept_by ? html`Deployed by ${file.kept_by} <${Moment} ms=${file.kept_ms} />` : "Generated from the workload's settings";
+  return file.kept_by ? html`Saved by ${file.kept_by} <${Moment} ms=${file.kept_ms} />` : "Generated from the workload's settings";
 }
 
 function Idle({ isEmpty, begin }) {
