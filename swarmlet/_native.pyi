@@ -319,6 +319,7 @@ KIND_HEARTBEAT_ACK: Final = 3
 KIND_LEASE: Final = 4
 KIND_DATA: Final = 16
 KIND_CREDIT: Final = 17
+KIND_REUSE: Final = 18
 
 def encode_frame(kind: int, stream: int, payload: bytes) -> bytes:
     """Return header and payload.
@@ -495,6 +496,7 @@ class Engine:
         told: bool = False,
         ends_with_source: bool = False,
         ends_with_error: bool = False,
+        reuse: Permit | tuple[Splicer, str] | None = None,
     ) -> bool:
         """Carry bytes between a stream and descriptors without Python; CARRIED follows at the end.
 
@@ -512,9 +514,22 @@ class Engine:
             told: Whether the peer knows of ``window``; else it is granted now.
             ends_with_source: Whether the end of the source is the end of all, such as a terminal's.
             ends_with_error: Whether a failed socket ends the stream within seconds, even while nothing is read or written.
+            reuse: Lets the stream of a TCP socket carry further connections. With a permit it connects them to the
+                same address. With a splicer and a name it gets them from the shortcuts that have this target.
 
         Raises:
             NativeError: ``carry-failed``.
+        """
+    def relay(
+        self,
+        caller: tuple[int, int, int, int],
+        replica: tuple[int, int, int, int],
+        most_window: int,
+        permit: Permit | None,
+    ) -> bool:
+        """Pass the frames of two streams to each other; CARRIED follows for each. Returns and raises as ``carry``.
+
+        Each has ``conn``, ``stream``, ``credit`` and ``window``. Further connections need the ``permit``.
         """
     def drop_stream(self, conn: int, stream: int, *, gently: bool = False) -> None:
         """Stop carrying a stream; ``gently``: read no more, and write what the peer has sent."""
@@ -970,6 +985,17 @@ def connect_datagrams(stream: int, host: str, port: int) -> None:
     """
 
 @final
+class Permit:
+    """Lets streams take further connections, until it is revoked or ``life_ms`` have passed."""
+
+    def __new__(cls, life_ms: int) -> Self: ...
+    def revoke(self) -> None:
+        """End the permit; open connections go on."""
+    @property
+    def holds(self) -> bool:
+        """Whether a stream may take another connection."""
+
+@final
 class Splicer:
     """Copies bytes between pairs of sockets on a thread of its own, which ends with this object.
 
@@ -999,11 +1025,12 @@ class Splicer:
         listener: int,
         network: int,
         callers: Sequence[str],
-        targets: Sequence[tuple[str, int]],
+        targets: Sequence[tuple[str, int] | str],
     ) -> None:
         """Accept at a listener, and join the connections of ``callers`` with the ``targets`` in turn.
 
         The descriptor is copied. For a known ``key`` only the rules change. All addresses are IPv4.
+        A target that is a name stands for the idle streams to a replica on another node (``Engine.carry``).
         """
     def remove_shortcut(self, key: int) -> None:
         """Stop accepting at a listener; its open connections go on."""

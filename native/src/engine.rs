@@ -11,11 +11,12 @@ use swarmlet_core::frame::{FrameError, Kind};
 use swarmlet_core::heartbeat_frames::Reading;
 use swarmlet_core::Uid;
 use swarmlet_link::tls::{self, Credentials, TlsError};
-use swarmlet_link::{Carriage, EngineError, Event, ListenerLimits, Outbound, Peer};
+use swarmlet_link::{Carriage, EngineError, Event, ListenerLimits, Outbound, Peer, Relayed};
 
 use crate::error::{failure, native};
 use crate::identity::Identity;
 use crate::keys::KeyPair;
+use crate::reuse::{Permit, Reuse};
 
 const OPENED: u8 = 1;
 const FRAME: u8 = 2;
@@ -211,7 +212,7 @@ impl Engine {
             .map_err(engine_error)
     }
 
-    #[pyo3(signature = (conn, stream, source, sink, *, credit=0, window=262_144, most_window=0, told=false, ends_with_source=false, ends_with_error=false))]
+    #[pyo3(signature = (conn, stream, source, sink, *, credit=0, window=262_144, most_window=0, told=false, ends_with_source=false, ends_with_error=false, reuse=None))]
     #[allow(clippy::too_many_arguments)] // keyword arguments of Python
     fn carry(
         &self,
@@ -226,6 +227,7 @@ impl Engine {
         told: bool,
         ends_with_source: bool,
         ends_with_error: bool,
+        reuse: Option<Reuse<'_>>,
     ) -> PyResult<bool> {
         let copy = |descriptor: Option<i32>| {
             descriptor
@@ -249,8 +251,28 @@ impl Engine {
             is_told: told,
             ends_with_source,
             ends_with_error,
+            reuse: reuse.map(Into::into),
         };
         py.detach(|| self.inner.carry(conn, stream, carriage))
+            .map_err(engine_error)
+    }
+
+    fn relay(
+        &self,
+        py: Python<'_>,
+        caller: (u64, u16, u32, u32),
+        replica: (u64, u16, u32, u32),
+        most_window: u32,
+        permit: Option<&Permit>,
+    ) -> PyResult<bool> {
+        let [caller, replica] = [caller, replica].map(|(conn, stream, credit, window)| Relayed {
+            conn,
+            stream,
+            credit,
+            window,
+        });
+        let permit = permit.map(|one| one.inner.clone());
+        py.detach(|| self.inner.relay(caller, replica, most_window, permit))
             .map_err(engine_error)
     }
 

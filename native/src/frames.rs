@@ -98,6 +98,7 @@ pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
         ("KIND_LEASE", Kind::Lease),
         ("KIND_DATA", Kind::Data),
         ("KIND_CREDIT", Kind::Credit),
+        ("KIND_REUSE", Kind::Reuse),
     ] {
         module.add(name, kind as u8)?;
     }

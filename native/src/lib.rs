@@ -14,6 +14,7 @@ mod identity;
 mod keys;
 mod mesh;
 mod quorum;
+mod reuse;
 mod splice;
 mod tokens;
 
@@ -31,6 +32,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     engine::register(module)?;
     datagrams::register(module)?;
     splice::register(module)?;
+    reuse::register(module)?;
     host::register(module)?;
     mesh::register(module)?;
     quorum::register(module)?;

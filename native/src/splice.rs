@@ -10,10 +10,16 @@ use swarmlet_link::splice;
 
 use crate::datagrams::failed;
 
+#[derive(FromPyObject)]
+enum Target {
+    Here(String, u16),
+    Elsewhere(String),
+}
+
 /// Copies bytes between pairs of sockets.
 #[pyclass(module = "swarmlet._native", frozen)]
-struct Splicer {
-    inner: splice::Splicer,
+pub(crate) struct Splicer {
+    pub(crate) inner: splice::Splicer,
 }
 
 #[pymethods]
@@ -55,12 +61,15 @@ impl Splicer {
         listener: i32,
         network: u32,
         callers: Vec<String>,
-        targets: Vec<(String, u16)>,
+        targets: Vec<Target>,
     ) -> PyResult<()> {
         let callers = callers.iter().map(|one| one.parse());
-        let targets = targets
-            .iter()
-            .map(|(host, port)| host.parse().map(|ip| SocketAddrV4::new(ip, *port)));
+        let targets = targets.into_iter().map(|target| match target {
+            Target::Here(host, port) => host
+                .parse()
+                .map(|ip| splice::Target::Here(SocketAddrV4::new(ip, port))),
+            Target::Elsewhere(name) => Ok(splice::Target::Elsewhere(name)),
+        });
         let shortcut = splice::Shortcut {
             network,
             callers: callers.collect::<Result<_, _>>()?,

@@ -9,6 +9,7 @@ import logging
 import socket
 from collections.abc import Awaitable, Callable
 
+from swarmlet._native import Permit
 from swarmlet.coordinator.nodes.connections import Peer
 from swarmlet.coordinator.nodes.network_tables import NetworkTables
 from swarmlet.coordinator.nodes.port_connections import Backend
@@ -50,13 +51,13 @@ class ServiceRelay:
         else:
             if state.introduce(peer.node_uid, record.node_uid):
                 self._tables.send_soon()
-            target = PortTarget(record.assignment_id, want.port, by_name=True)
+            target = PortTarget(record.assignment_id, want.port, by_name=True, reusable=want.reusable)
             replica = (
                 self._ports.backend(record, target) if want.has_others else Backend(record.node_uid, target)
             )
-            self._ports.spawn(
-                self._carry(peer, want.ticket, self._cluster.called(record.workload_id), replica)
-            )
+            permit = self._tables.permits.issue() if want.reusable else None
+            service = self._cluster.called(record.workload_id)
+            self._ports.spawn(self._carry(peer, want.ticket, service, replica, permit))
 
     async def _to_dashboard(self, peer: Peer, ticket: int) -> None:
         connections, acceptor, service = self._ports.connections, self._ports.acceptor, "the dashboard"
@@ -75,7 +76,9 @@ class ServiceRelay:
         else:
             peer.send(ConnectRefused(ticket, is_full=True))
 
-    async def _carry(self, peer: Peer, ticket: int, service: str, replica: Backend) -> None:
+    async def _carry(
+        self, peer: Peer, ticket: int, service: str, replica: Backend, permit: Permit | None
+    ) -> None:
         connections, acceptor = self._ports.connections, self._ports.acceptor
         ends = Backend(peer.node_uid, CallerTarget(ticket)), replica
         if connections.silence.avoids(replica.node_uid, replica.others):
@@ -85,10 +88,10 @@ class ServiceRelay:
         if not (has_room and acceptor.shares.has_room(service, acceptor.limit)):
             peer.send(ConnectRefused(ticket, is_full=True))
             return
-        for _ in ends:  # each has a socket here
+        for _ in ends:  # each may hold a window of bytes here
             acceptor.shares.add(service)
         try:
-            if not await connections.join(service, *ends):
+            if not await connections.join(service, *ends, permit):
                 peer.send(ConnectRefused(ticket))
         finally:
             for _ in ends:

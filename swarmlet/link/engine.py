@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from swarmlet import _native
 from swarmlet.link import messages
@@ -25,6 +25,9 @@ from swarmlet.link.events import (
     Opened,
     decode,
 )
+
+if TYPE_CHECKING:
+    from swarmlet.link.stream_descriptors import Reuse
 
 #: Events handled before other tasks run. The descriptor stays readable while more events wait.
 BATCH: Final = 256
@@ -271,7 +274,7 @@ class Connection:
         """Queue one frame; return false without space or connection."""
         return self._closed is None and self._engine.send(self.number, kind, stream, payload)
 
-    def carry(
+    def carry(  # noqa: PLR0913 - as the engine has it
         self,
         stream: int,
         source: int | None,
@@ -279,6 +282,7 @@ class Connection:
         *,
         window: int = WINDOW,
         ends_with_source: bool = False,
+        reuse: Reuse = None,
     ) -> asyncio.Future[Carried]:
         """Copy bytes between a stream and descriptors from now on; the peer may send ``window`` bytes.
 
@@ -297,6 +301,7 @@ class Connection:
             most_window=WINDOW,
             told=True,
             ends_with_source=ends_with_source,
+            reuse=reuse,
         )
         if not is_started:
             raise ConnectionClosedError(self._closed or Closed(self.number, "closed", ""))

@@ -205,7 +205,8 @@ class ConnectWant(Message, frozen=True, tag="connect-want"):
     """Node to coordinator: a workload of ``app`` connects to a replica on another node.
 
     The answer is a ``StreamOpen`` to a ``CallerTarget``, or :class:`ConnectRefused`. ``has_others`` says that
-    the caller could use a replica on another node, if this one is silent.
+    the caller could use a replica on another node, if this one is silent. ``reusable`` asks for a stream
+    that can carry further connections.
     """
 
     ticket: int
@@ -213,6 +214,7 @@ class ConnectWant(Message, frozen=True, tag="connect-want"):
     assignment_id: str
     port: int
     has_others: bool = False
+    reusable: bool = False
 
 
 class ConnectRefused(Message, frozen=True, tag="connect-refused"):

@@ -7,12 +7,17 @@ import contextlib
 import errno
 import socket
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
 
-from swarmlet._native import KIND_DATA, NativeError
+from swarmlet._native import KIND_DATA, Engine, NativeError, Permit
 from swarmlet.errors import SwarmletError, retold
+from swarmlet.link.engine import WINDOW
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_messages import StreamClose, StreamOpened
+
+if TYPE_CHECKING:
+    from swarmlet.link.stream_descriptors import Reuse
 
 #: Seconds of silence after which to check whether a node answers at all.
 QUIET_S = 3.0
@@ -31,7 +36,10 @@ class Carrier(Protocol):
 
 
 class Peer(Protocol):
-    """A connection to a node."""
+    """A connection to a node, with its number in its engine."""
+
+    engine: Engine
+    conn: int
 
     def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
         """Start carrying bytes as ``Engine.carry`` does; return false when there is no connection."""
@@ -97,20 +105,35 @@ class NodeStream:
         self._sent_ahead = len(header)
         return self._peer.send_frame(KIND_DATA, self._number, header)
 
-    async def take_over(self, connection: socket.socket) -> None:
+    async def take_over(self, connection: socket.socket, reuse: Reuse = None) -> None:
         """Carry a connection until it ends or fails, and close it here at once; raises as :meth:`carry`."""
-        if self._closed.done():  # while its user waited for another stream
-            raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
+        self._require_open()
         with connection:
-            self._begin(connection.fileno(), connection.fileno(), ends_with_error=True)
+            self._begin(connection.fileno(), connection.fileno(), ends_with_error=True, reuse=reuse)
         await self._end()
 
-    def _begin(self, source: int | None, sink: int | None, **options: bool) -> None:
-        credit = max(0, self._credit - self._sent_ahead)
+    async def join(self, replica: NodeStream, permit: Permit | None) -> None:
+        """Relay between this caller's stream and a replica's until both end; raises as :meth:`carry`."""
+        self._start(partial(self._peer.engine.relay, self._to_relay(), replica._to_relay(), WINDOW, permit))
+        replica._is_carrying = True
+        await self._end()
+        await replica._end()
+
+    def _to_relay(self) -> tuple[int, int, int, int]:
+        self._require_open()
+        return self._peer.conn, self._number, self._credit, self._window
+
+    def _require_open(self) -> None:
+        if self._closed.done():  # while its user waited for another stream
+            raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
+
+    def _begin(self, source: int | None, sink: int | None, **options: object) -> None:
+        options |= {"credit": max(0, self._credit - self._sent_ahead), "window": self._window}
+        self._start(partial(self._peer.carry, self._number, source, sink, **options))
+
+    def _start(self, start: Callable[[], bool]) -> None:
         try:
-            self._is_carrying = self._peer.carry(
-                self._number, source, sink, credit=credit, window=self._window, **options
-            )
+            self._is_carrying = start()
         except NativeError as failure:
             raise self._broken(f"the coordinator cannot relay the stream: {failure.args[-1]}") from None
         if not self._is_carrying:

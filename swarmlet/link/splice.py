@@ -10,17 +10,21 @@ from typing import NamedTuple
 
 from swarmlet import _native
 from swarmlet.link.published_sockets import reset
+from swarmlet.link.stream_descriptors import Reuse
 
 #: Gets a connection that a shortcut could not take, and whether only a spare socket was lacking.
 Take = Callable[[socket.socket, bool], None]
 
 
 class Shortcut(NamedTuple):
-    """Lets the native thread join ``callers`` with ``targets``, by the spare sockets of a ``network``."""
+    """Lets the native thread join ``callers`` with ``targets``.
+
+    It reaches an address by the spare sockets of a ``network``, and a name by the idle streams of that name.
+    """
 
     network: int
     callers: tuple[str, ...]
-    targets: tuple[tuple[str, int], ...]
+    targets: tuple[tuple[str, int] | str, ...]
 
 
 class Splices:
@@ -63,6 +67,10 @@ class Splices:
         """Give the shortcuts of a network a copy of an unconnected socket; raises as :meth:`join`."""
         if self._splicer is not None:
             self._splicer.add_spare(network, spare.fileno())
+
+    def pooled(self, name: str) -> Reuse:
+        """Return what makes a stream wait for the next connection of the shortcuts with this target."""
+        return None if self._splicer is None else (self._splicer, name)
 
     def has_recent(self, address: str, age_s: float) -> bool:
         """Return whether a shortcut has a connection to an address that is younger than ``age_s``."""

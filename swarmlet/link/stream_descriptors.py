@@ -5,7 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
+from swarmlet._native import Permit, Splicer
 from swarmlet.link.events import Carried
+
+#: What lets a stream carry further connections: see ``_native.Engine.carry``.
+Reuse = Permit | tuple[Splicer, str] | None
 
 
 class StreamDescriptors(NamedTuple):
@@ -17,6 +21,7 @@ class StreamDescriptors(NamedTuple):
         ended: Called when the bytes have ended; returns the exit code of a command, or raises the failure.
         ends_with_source: Whether writing ends when reading has ended.
         copied: Called once the engine has its own copies of the descriptors.
+        reuse: Lets the stream of a connection carry further ones.
     """
 
     source: int | None
@@ -24,3 +29,4 @@ class StreamDescriptors(NamedTuple):
     ended: Callable[[Carried], Awaitable[int | None]]
     ends_with_source: bool = False
     copied: Callable[[], object] = lambda: None
+    reuse: Reuse = None

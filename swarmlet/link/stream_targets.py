@@ -25,12 +25,14 @@ class PortTarget(StreamTarget, frozen=True, tag="port"):
         port: The port.
         visitor: The IPv4 address from which a container should see the connection.
         by_name: Whether another workload connects, to a port that the node has reported.
+        reusable: Whether the node may offer the stream for further connections. Older agents ignore it.
     """
 
     assignment_id: str
     port: int | None = None
     visitor: str = ""
     by_name: bool = False
+    reusable: bool = False
 
 
 class CallerTarget(StreamTarget, frozen=True, tag="caller"):

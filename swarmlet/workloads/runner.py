@@ -157,6 +157,7 @@ class Runner:
             case ev.Terminate() | ev.Kill():
                 _stop_health_check(activity)
                 activity.is_ending = True
+                activity.connections.permits.revoke()
                 if activity.run is not None:
                     gentle = isinstance(action, ev.Terminate)
                     self._spawn(self._terminate(activity, activity.run) if gentle else activity.run.kill())
@@ -233,18 +234,24 @@ class Runner:
 
         if isinstance(target, PortTarget):
             dial = self.dial and partial(self.dial, activity.assignment)
+            permit = activity.connections.permits.issue() if target.reusable else None
             with (
-                activity.connections.counted(),
+                activity.connections.counted(is_reusable=target.reusable),
                 await stream_router.connection_to(activity.run, target, activity.spec, dial) as made,
             ):
                 yield StreamDescriptors(
-                    made.fileno(), made.fileno(), stream_router.hung_up, copied=made.close
+                    made.fileno(), made.fileno(), stream_router.hung_up, copied=made.close, reuse=permit
                 )
             return
         async with stream_router.joined(
             activity.run, target, activity.spec, lambda: activity.is_ending
         ) as descriptors:
             yield descriptors
+
+    def revoke_permits(self) -> None:
+        """Make the next connection to each replica go through the checks again."""
+        for activity in self._activities.values():
+            activity.connections.permits.revoke()
 
     async def _terminate(self, activity: _Activity, run: Run) -> None:
         """Tell a run to end, after recent connections have had a small part of its grace."""
@@ -374,6 +381,7 @@ class Runner:
     async def _outcome(self, activity: _Activity, run: Run) -> Exit:
         """Return how a run ended, without the secrets that its program may have printed."""
         outcome = await run.wait()
+        activity.connections.permits.revoke()  # another program may get its address
         text, quoted = outcome.hint
         if not quoted:
             return outcome

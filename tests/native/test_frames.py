@@ -20,8 +20,9 @@ FIXED = {
     native.KIND_HEARTBEAT_ACK: 4,
     native.KIND_LEASE: 8,
     native.KIND_CREDIT: 4,
+    native.KIND_REUSE: 1,
 }
-STREAMED = (native.KIND_DATA, native.KIND_CREDIT)
+STREAMED = (native.KIND_DATA, native.KIND_CREDIT, native.KIND_REUSE)
 KINDS = (native.KIND_CONTROL, native.KIND_DATA, *FIXED)
 
 Frame = tuple[int, int, bytes]

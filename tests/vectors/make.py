@@ -52,6 +52,7 @@ def frames() -> Vectors:
         "lease": (4, 0, struct.pack(">II", 5000, 15000)),
         "data": (16, 0x0102, b"one line of output\n"),
         "credit": (17, 0x0102, struct.pack(">I", 65536)),
+        "reuse": (18, 0x0102, b"\x02"),
     }
     made: Vectors = {}
     for name, (kind, stream, payload) in payloads.items():

@@ -31,6 +31,8 @@ pub enum Kind {
     Data = 16,
     /// Bytes (u32) that the receiver of a stream accepts on top of those before.
     Credit = 17,
+    /// One byte about the next connection of a stream; only for peers that have agreed to that.
+    Reuse = 18,
 }
 
 impl Kind {
@@ -43,6 +45,7 @@ impl Kind {
             4 => Some(Self::Lease),
             16 => Some(Self::Data),
             17 => Some(Self::Credit),
+            18 => Some(Self::Reuse),
             _ => None,
         }
     }
@@ -54,13 +57,14 @@ impl Kind {
             Self::HeartbeatAck => Some(crate::heartbeat_frames::ACK_LEN),
             Self::Lease => Some(crate::heartbeat_frames::LEASE_LEN),
             Self::Credit => Some(4),
+            Self::Reuse => Some(1),
             Self::Control | Self::Data => None,
         }
     }
 
     /// Returns whether frames of this kind belong to a numbered stream; all others have stream 0.
     pub const fn is_streamed(self) -> bool {
-        matches!(self, Self::Data | Self::Credit)
+        matches!(self, Self::Data | Self::Credit | Self::Reuse)
     }
 }
 

@@ -16,13 +16,14 @@ use swarmlet_core::Failure;
 
 type Owned = (u8, u16, Vec<u8>);
 
-const KINDS: [Kind; 6] = [
+const KINDS: [Kind; 7] = [
     Kind::Control,
     Kind::Heartbeat,
     Kind::HeartbeatAck,
     Kind::Lease,
     Kind::Data,
     Kind::Credit,
+    Kind::Reuse,
 ];
 
 fn frame() -> impl Strategy<Value = Owned> {

@@ -89,7 +89,7 @@ impl Outbox {
         let follows = kind == Kind::Control && stream != 0;
         let (lane, most) = match kind {
             Kind::Data => (Lane::Data, BULK_WATER),
-            _ if follows => (Lane::Data, HIGH_WATER),
+            _ if follows || kind == Kind::Reuse => (Lane::Data, HIGH_WATER),
             _ if payload.len() > SHORT => (Lane::Words, BULK_WATER),
             _ => (Lane::Words, HIGH_WATER),
         };

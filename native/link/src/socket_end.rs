@@ -1,11 +1,12 @@
-//! Ends the connections whose bytes are copied, so that their peers never take a part for the whole.
+//! Ends the connections whose bytes are copied, so that their peers never take a part for the whole, and reuses their sockets.
 
 use std::io;
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use socket2::{SockAddr, SockRef};
+use rustix::io::Errno;
+use socket2::SockRef;
 
 /// Makes every close of a TCP socket a reset, also the kernel's for a killed program; returns false for other descriptors.
 pub(crate) fn reset_on_close(descriptor: &impl AsFd) -> bool {
@@ -21,15 +22,19 @@ pub(crate) fn end_output(descriptor: &impl AsFd) {
     let _: io::Result<()> = socket.shutdown(Shutdown::Write);
 }
 
-/// Marks one end of a socket pair as broken off. A pair has no reset, so the end takes a name, which outlasts its close.
-pub(crate) fn mark_broken(descriptor: &impl AsFd) {
-    if let Ok(any_name) = SockAddr::unix("") {
-        let _: io::Result<()> = SockRef::from(descriptor).bind(&any_name);
-    }
+/// Prepares a TCP socket for another connection; returns false unless its last one is closed on both sides.
+pub(crate) fn disconnect(descriptor: &impl AsFd) -> bool {
+    let socket = SockRef::from(descriptor);
+    // A socket that still has a peer may have bytes to deliver, which only a close does.
+    socket.peer_addr().is_err()
+        && rustix::net::connect_unspec(descriptor).is_ok()
+        && matches!(socket.take_error(), Ok(None))
 }
 
-/// Returns whether the other end of a socket pair has the mark of [`mark_broken`].
-pub(crate) fn is_peer_broken(descriptor: &impl AsFd) -> bool {
-    let peer = SockRef::from(descriptor).peer_addr();
-    peer.is_ok_and(|name| name.as_abstract_namespace().is_some())
+/// Begins to connect a socket that does not block; returns false if that fails at once.
+pub(crate) fn dial(socket: &impl AsFd, target: SocketAddr) -> bool {
+    matches!(
+        rustix::net::connect(socket, &target),
+        Ok(()) | Err(Errno::INPROGRESS)
+    )
 }

@@ -33,7 +33,7 @@ class NeighbourLink:
     def __init__(
         self, engine: _native.Engine, connection: Connection, row: Neighbour, *, has_dialled: bool
     ) -> None:
-        self._engine = engine
+        self.engine, self.conn = engine, connection.number
         self.connection = connection
         self.row = row
         self._parity = int(has_dialled)
@@ -118,15 +118,15 @@ class NeighbourLink:
 
     def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
         """Start carrying bytes; return false when there is no connection."""
-        return self._engine.carry(self.connection.number, stream, source, sink, most_window=WINDOW, **options)
+        return self.engine.carry(self.conn, stream, source, sink, most_window=WINDOW, **options)
 
     def drop_stream(self, stream: int, *, gently: bool) -> None:
         """Stop carrying."""
-        self._engine.drop_stream(self.connection.number, stream, gently=gently)
+        self.engine.drop_stream(self.conn, stream, gently=gently)
 
     def set_silent(self, stream: int, *, silent: bool) -> None:
         """Say whether a stream should end as soon as it awaits an answer."""
-        self._engine.set_silent(self.connection.number, stream, silent=silent)
+        self.engine.set_silent(self.conn, stream, silent=silent)
 
     def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
         """Queue a frame; return false when there is no room or no connection."""

@@ -23,7 +23,7 @@ from swarmlet.link.engine import MOST_CONNECTIONS, WINDOW, ConnectionClosedError
 from swarmlet.link.events import Carried
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
-from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_descriptors import Reuse, StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, MetricsTarget, UpdateTarget
 from swarmlet.workloads.supervisor import Supervisor
@@ -45,8 +45,15 @@ SendFrame = Callable[[int, int, bytes], Awaitable[None]]
 class Carry(Protocol):
     """:meth:`swarmlet.link.engine.Connection.carry`."""
 
-    def __call__(
-        self, stream: int, source: int | None, sink: int | None, *, window: int, ends_with_source: bool
+    def __call__(  # noqa: PLR0913 - as the engine has it
+        self,
+        stream: int,
+        source: int | None,
+        sink: int | None,
+        *,
+        window: int,
+        ends_with_source: bool,
+        reuse: Reuse,
     ) -> asyncio.Future[Carried]:
         """Move bytes in both directions until they end."""
         ...
@@ -146,10 +153,12 @@ class Streams:
     async def _join(self, request: StreamOpen) -> int | None:
         number, carried = request.stream, None
         window = first_window(len(self._to_ports)) if number in self._to_ports else WINDOW
-        async with self._open(request.end) as (source, sink, ended, ends_with_source, copied):
+        async with self._open(request.end) as (source, sink, ended, ends_with_source, copied, reuse):
             try:
                 # Start this before the answer: the coordinator may send data right after it.
-                carried = self._carry(number, source, sink, window=window, ends_with_source=ends_with_source)
+                carried = self._carry(
+                    number, source, sink, window=window, ends_with_source=ends_with_source, reuse=reuse
+                )
                 copied()
                 await self._send(KIND_CONTROL, 0, encode(StreamOpened(number, window)))
                 return await ended(await carried)

@@ -13,6 +13,7 @@ from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
+from swarmlet.link.permits import Permits
 from swarmlet.model.features import NETWORK
 
 #: The bytes of a message with several rows: a frame holds 16,384 values, and a port may take one byte.
@@ -64,6 +65,8 @@ class NetworkTables:
         self._peers = peers
         self._cluster = cluster
         self.state = NetworkState(cluster)
+        #: For connections between nodes; any change of the tables revokes them.
+        self.permits = Permits()
         self._sent: dict[Peer, _Sent] = {}
         self._is_due = self._is_sending = False
         self._rest_s = 0.0
@@ -92,6 +95,7 @@ class NetworkTables:
 
     def send_soon(self) -> None:
         """Send all nodes their changes, together with those of the next moment."""
+        self.permits.revoke()
         if not (self._is_due or self._is_sending):
             asyncio.get_running_loop().call_later(self._rest_s, self._begin_round)
         self._is_due = True

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import islice, tee
 from typing import Final, NamedTuple
 
+from swarmlet._native import Permit
 from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.happy_eyeballs import TRIES, Attempt, in_rounds
@@ -97,18 +98,15 @@ class PortConnections:
             header = header_of(client) if proxy_protocol else b""
             await in_rounds(attempts)
 
-    async def join(self, service: str, caller: Backend, replica: Backend) -> bool:
+    async def join(self, service: str, caller: Backend, replica: Backend, permit: Permit | None) -> bool:
         """Carry a connection between two nodes until it ends; return whether both took it."""
         is_joined = False
         try:
             async with self._stream(replica, service) as far, self._stream(caller, service) as near:
-                is_joined, (one, other) = True, socket.socketpair()
-                with one, other:
-                    async with asyncio.TaskGroup() as both:
-                        both.create_task(near.take_over(one))
-                        await far.take_over(other)
-        except* (SwarmletError, OSError) as failures:
-            extra = {"workload": service, "why": str(failures.exceptions[0])}
+                is_joined = True
+                await near.join(far, permit)
+        except SwarmletError as failure:
+            extra = {"workload": service, "why": str(failure)}
             logger.debug("a connection between two nodes failed", extra=extra)
         return is_joined
 

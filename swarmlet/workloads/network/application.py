@@ -228,27 +228,27 @@ class ApplicationAddresses:
                 listener.follow(self._shortcut(port))
 
     def follow_replicas(self) -> None:
-        """Tell the native thread who may connect now, and to which replicas of this node."""
+        """Tell the native thread who may connect now, and to which replicas."""
         for (port, _), listener in self._listeners.items():
             listener.follow(self._shortcut(port))
 
     def _shortcut(self, port: ServicePort) -> Shortcut | None:
-        """Return the rules for a port whose replicas on this node are all in this network."""
-        table = self._parts.table
-        route = table.route(self._app, port.service) if self.replicas else None
-        here = self._parts.forwarder.here(route, port.port) if route else ()
-        if not here or any(name not in self.replicas for name, _ in here):
+        """Return the rules for a port, unless it has a replica on this node outside this network."""
+        table, forwarder = self._parts.table, self._parts.forwarder
+        route = table.route(self._app, port.service) if self.callers else None
+        here = forwarder.here(route, port.port) if route else ()
+        if route is None or any(name not in self.replicas for name, _ in here):
             return None
         allowed = table.callers(self._app, port.service)
         callers = [source for source, ids in self.callers.items() if allowed is None or ids <= allowed]
         mirrors = (with_first_number(source, MIRROR) for source in callers)
-        targets = tuple((self.replicas[name], number) for name, number in here)
-        return Shortcut(self._network, (*callers, *mirrors), targets)
+        targets = [(self.replicas[name], to) for name, to in here] or forwarder.elsewhere(route, port.port)
+        return Shortcut(self._network, (*callers, *mirrors), (*targets,)) if targets else None
 
     async def _serve(self, port: ServicePort, client: socket.socket) -> None:
         with contextlib.suppress(OSError):
             if await self._may_use(port, client.getpeername()[0]):
-                return await self._parts.forwarder.to_service(client, port)
+                return await self._parts.forwarder.to_service(client, port, has_shortcut=True)
         return reset(client)
 
     async def _may_use(self, port: ServicePort, source: str) -> bool:

@@ -22,9 +22,9 @@ from swarmlet.link.network_messages import Backend, Endpoint, NodePort, Route, r
 from swarmlet.link.port_shares import ShareKey
 from swarmlet.link.proxy_protocol import header_of, visitor_of
 from swarmlet.link.published_sockets import Acceptor, prepare, reset
-from swarmlet.link.silence import Others, SilenceWatch
+from swarmlet.link.silence import SilenceWatch
 from swarmlet.link.splice import Splices
-from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_descriptors import Reuse, StreamDescriptors
 from swarmlet.link.stream_targets import PortTarget, ReplicaTarget
 from swarmlet.system.open_files import most_connections
 from swarmlet.workloads.drivers import Spawn
@@ -110,6 +110,13 @@ class Forwarder:
         backends = ((backend, backend.target_of(port)) for backend in route.backends)
         return [(name, to) for one, to in backends for name, ports in self._own(one).items() if to in ports]
 
+    def elsewhere(self, route: Route, port: int) -> list[str]:
+        """Return the names of the streams to the replicas of other nodes that serve a port of a route."""
+        return [
+            _stream_name(route, one.assignment_id, to, is_direct=self._is_direct(one))
+            for one, to in _endpoints(route, port)
+        ]
+
     def _own(self, backend: Backend) -> Mapping[str, tuple[int, ...]]:
         """Return the replicas of this node that count for a backend, with their ports."""
         own = self.ready.get(backend.workload_id, {})
@@ -120,13 +127,20 @@ class Forwarder:
         prefix = f"{backend.workload_id}.{backend.replica}."
         return {name: ports for name, ports in own.items() if name.startswith(prefix)}
 
-    async def to_service(self, client: socket.socket, wanted: ServicePort) -> None:
-        """Pass a connection to a replica of a service: one of this node, else one of another node."""
+    async def to_service(
+        self, client: socket.socket, wanted: ServicePort, *, has_shortcut: bool = False
+    ) -> None:
+        """Pass a connection to a replica of a service: one of this node, else one of another node.
+
+        If its listener ``has_shortcut``, a stream to another node stays for the next connections.
+        """
         full: set[str] = set()
 
         def attempts() -> list[Attempt] | None:
             route = self._table.route(wanted.app, wanted.service)
-            chosen = None if route is None else [*islice(self._ways(client, route, wanted.port, full), TRIES)]
+            if route is None:
+                return None
+            chosen = [*islice(self._ways(client, route, wanted.port, full, reusable=has_shortcut), TRIES)]
             return None if full and not chosen else chosen
 
         await self._forward(client, attempts)
@@ -156,20 +170,17 @@ class Forwarder:
             if client.fileno() >= 0:  # nobody has taken it
                 reset(client)
 
-    def _ways(self, client: socket.socket, route: Route, port: int, full: set[str]) -> Iterator[Attempt]:
-        backends = [(backend, backend.target_of(port)) for backend in route.backends]
+    def _ways(
+        self, client: socket.socket, route: Route, port: int, full: set[str], *, reusable: bool
+    ) -> Iterator[Attempt]:
         for assignment_id, to in self._in_turn((route.service, port, "here"), self.here(route, port)):
             yield partial(self._here, client, PortTarget(assignment_id, to, by_name=True), b"")
         now = asyncio.get_running_loop().time()
-        others = [
-            (one, to) for backend, to in backends for one in backend.endpoints if to in (one.ports or ())
-        ]
-        others = self._in_turn((route.service, port), others)
+        others = self._in_turn((route.service, port), _endpoints(route, port))
         for endpoint, to in sorted(others, key=lambda one: self._is_shunned(one[0].node_uid, now)):
-            target = PortTarget(endpoint.assignment_id, to, by_name=True)
+            target = PortTarget(endpoint.assignment_id, to, by_name=True, reusable=reusable)
             if self.direct is not None and self._is_direct(endpoint):
-                nodes = partial(self._nodes_of, route)
-                yield partial(self._directly, self.direct, client, endpoint.node_uid, target, nodes)
+                yield partial(self._directly, self.direct, client, route, endpoint.node_uid, target)
             if self.relayed.send and endpoint.node_uid not in full:
                 yield partial(self._relayed, client, route, endpoint.node_uid, target, full)
 
@@ -210,17 +221,17 @@ class Forwarder:
         self,
         direct: Direct,
         client: socket.socket,
+        route: Route,
         node_uid: str,
         target: PortTarget,
-        others: Others,
         accepted: Callable[[], None],
     ) -> None:
         self._silence.watch(node_uid)
         with contextlib.suppress(SwarmletError), self._shunned_if_slow(node_uid):
             async with direct.open_stream(node_uid, target) as stream:
                 accepted()
-                with self._silence.guarding(node_uid, stream, others):
-                    await stream.take_over(client)
+                with self._silence.guarding(node_uid, stream, partial(self._nodes_of, route)):
+                    await stream.take_over(client, self._reuse(route, target, is_direct=True))
 
     async def _relayed(  # noqa: PLR0913, PLR0917 - the parts of one attempt
         self,
@@ -232,10 +243,17 @@ class Forwarder:
         accepted: Callable[[], None],
     ) -> None:
         has_others = any(other != node_uid for other in self._nodes_of(route))
+        reuse = self._reuse(route, target, is_direct=False)
         with self._shunned_if_slow(node_uid):
-            refusal = await self.relayed.carry(client, route.app, target, accepted, has_others=has_others)
+            refusal = await self.relayed.carry(
+                client, route.app, target, accepted, has_others=has_others, reuse=reuse
+            )
         if refusal is not None and refusal.is_full:
             full.add(node_uid)
+
+    def _reuse(self, route: Route, target: PortTarget, *, is_direct: bool) -> Reuse:
+        name = _stream_name(route, target.assignment_id, target.port or 0, is_direct=is_direct)
+        return self.splices.pooled(name) if target.reusable else None
 
     @contextlib.contextmanager
     def _shunned_if_slow(self, node_uid: str) -> Iterator[None]:
@@ -247,3 +265,14 @@ class Forwarder:
             shunned = {uid: until for uid, until in self._shunned_until.items() if until > now}
             self._shunned_until = shunned | {node_uid: now + _SHUNNED_S}
             raise
+
+
+def _endpoints(route: Route, port: int) -> list[tuple[Endpoint, int]]:
+    """Return the replicas of other nodes that serve a port of a route, each with its own port."""
+    backends = ((backend, backend.target_of(port)) for backend in route.backends)
+    return [(one, to) for backend, to in backends for one in backend.endpoints if to in (one.ports or ())]
+
+
+def _stream_name(route: Route, assignment_id: str, port: int, *, is_direct: bool) -> str:
+    """Return a name that only streams share for which the same checks were made."""
+    return repr((route.app, route.service, assignment_id, port, is_direct))

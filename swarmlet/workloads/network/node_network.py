@@ -89,6 +89,7 @@ class NodeNetwork:
         #: The messages that the coordinator should have, and those that it has, by workload.
         self._news: dict[str, net.ToCoordinator] = {}
         self._sent: dict[str, net.ToCoordinator] = {}
+        self._rights: set[object] = set()
         self._now = SystemClock().boot  # which counts a laptop's sleep too
         self._changed_s = self._connected_s = self._began_s = self._now()
         self._recalled = {key for key, member in self.table.members.items() if member.serves}
@@ -233,6 +234,7 @@ class NodeNetwork:
         ]
         self._follow_neighbours()
         self._follow_replicas(running)
+        self._follow_rights()
         self._node_ports.follow(table.node_ports if self._parts.settings.opens_ports else table.proxy_ports)
         self._processes.follow()
         proxies = [one.assignment.assignment_id for one, _ in running if one.assignment.spec.proxy]
@@ -257,6 +259,17 @@ class NodeNetwork:
         self._news = {"": hello, **{report.workload_id: report for report in self._reports(running)}}
         if self._news != self._sent:
             self._has_news.set()
+
+    def _follow_rights(self) -> None:
+        """Stop the reuse of streams when the answer of :meth:`serves` may have changed."""
+        both = self.forwarder.ready, self.forwarder.unready
+        listening = (
+            one for known in both for replicas in known.values() for one in replicas.items() if one[1]
+        )
+        rights: set[object] = {*self.table.neighbours.values(), *listening}
+        if not self._rights <= rights:
+            self._parts.runner.revoke_permits()
+        self._rights = rights
 
     def _follow_neighbours(self) -> None:
         forwarder, parts = self.forwarder, self._parts

@@ -14,7 +14,7 @@ from typing import NamedTuple, Protocol, TypeVar
 from swarmlet.errors import Code, error
 from swarmlet.link.network_messages import ConnectRefused, ConnectWant, Neighbour, NetworkHello, ToCoordinator
 from swarmlet.link.node_stream import NodeStream
-from swarmlet.link.stream_descriptors import StreamDescriptors
+from swarmlet.link.stream_descriptors import Reuse, StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, PortTarget
 from swarmlet.workloads.streams.stream_router import hung_up
 
@@ -54,6 +54,7 @@ class _Ticket(NamedTuple):
     refusal: asyncio.Future[ConnectRefused | None]
     client: asyncio.Future[socket.socket | None]
     ended: asyncio.Future[None]
+    reuse: Reuse
 
 
 class Relayed:
@@ -71,7 +72,7 @@ class Relayed:
         for number in self._tickets:
             self.refused(ConnectRefused(number))
 
-    async def carry(
+    async def carry(  # noqa: PLR0913 - the parts of one attempt
         self,
         client: socket.socket,
         app: str,
@@ -79,14 +80,17 @@ class Relayed:
         accepted: Callable[[], None],
         *,
         has_others: bool = False,
+        reuse: Reuse = None,
     ) -> ConnectRefused | None:
         """Carry a connection to its end, or return the refusal; call ``accepted`` before the first byte."""
         number, future = next(self._numbers), asyncio.get_running_loop().create_future
         if self.send is None:
             return ConnectRefused(number)
-        ticket = self._tickets[number] = _Ticket(future(), future(), future())
+        ticket = self._tickets[number] = _Ticket(future(), future(), future(), reuse)
         try:
-            await self.send(ConnectWant(number, app, target.assignment_id, target.port or 0, has_others))
+            await self.send(
+                ConnectWant(number, app, target.assignment_id, target.port or 0, has_others, target.reusable)
+            )
             if (refusal := await ticket.refusal) is None and not ticket.ended.done():
                 accepted()
                 _settle(ticket.client, client)
@@ -112,7 +116,9 @@ class Relayed:
             try:
                 ticket.refusal.set_result(None)
                 if client := await ticket.client:
-                    yield StreamDescriptors(client.fileno(), client.fileno(), hung_up, copied=client.close)
+                    yield StreamDescriptors(
+                        client.fileno(), client.fileno(), hung_up, copied=client.close, reuse=ticket.reuse
+                    )
                     return
             finally:
                 _settle(ticket.ended, None)

@@ -7,6 +7,8 @@ import contextlib
 from collections.abc import Iterator
 from typing import Final
 
+from swarmlet.link.permits import LIFE_S, Permits
+
 #: Seconds after which a connection is no longer waited for: it may stay open for hours.
 RECENT_S: Final = 1.0
 
@@ -15,15 +17,16 @@ class OpenConnections:
     """The connections that the node carries to the ports of one replica."""
 
     def __init__(self) -> None:
-        #: The time at which each was opened, by the future that its end completes.
+        #: The latest time at which each may have been opened, by the future that its end completes.
         self._opened: dict[asyncio.Future[None], float] = {}
+        self.permits = Permits()
 
     @contextlib.contextmanager
-    def counted(self) -> Iterator[None]:
-        """Count a connection for the length of a ``with`` block."""
+    def counted(self, *, is_reusable: bool = False) -> Iterator[None]:
+        """Count a connection, or a stream that opens further ones, for the length of a ``with`` block."""
         loop = asyncio.get_running_loop()
         closed = loop.create_future()
-        self._opened[closed] = loop.time()
+        self._opened[closed] = loop.time() + LIFE_S * is_reusable
         try:
             yield
         finally:

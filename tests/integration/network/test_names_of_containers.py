@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import docker
 import pytest
@@ -70,6 +72,27 @@ def test_names_lead_both_ways_and_two_services_may_have_one_port(cluster: Home) 
     )
     assert inside(cluster, "web", "wget db:5433; wget db:99").count("Connection refused") == 2
     assert "127.0.0.1" not in inside(cluster, "web", "wget -qO- db:5432/cgi-bin/who")  # which databases trust
+
+
+def test_further_connections_to_another_node_reuse_streams_and_take_turns(cluster: Home) -> None:
+    def wakeups() -> int:
+        status = Path(f"/proc/{cluster.coordinator.process.pid}/status").read_text()
+        return int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status, re.MULTILINE)[1])
+
+    keys = service(cluster, "pair", "right")
+    keys["pair"]["command"][-1] = SERVER.format(name="$$SWARM_REPLICA", port=80)
+    keys["pair"]["deploy"]["replicas"] = 2
+    cluster.deploy(shop(cluster, **keys))
+    for replica in range(2):
+        until_answer(cluster, "web", "pair", f"{replica} right")
+    before = wakeups()
+    answers = Counter(
+        inside(cluster, "web", "for i in $(seq 600); do wget -qO- pair; echo; done").splitlines()
+    )
+    assert wakeups() - before < 600, "Python's thread wakes several times for each stream that it opens"
+    assert answers.keys() == {"0 right", "1 right"}
+    assert min(answers.values()) > 250
+    cluster.deploy(shop(cluster), "--prune")
 
 
 def test_a_name_has_the_capitals_of_the_file_too_since_musl_needs_them(cluster: Home) -> None:

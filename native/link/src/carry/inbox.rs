@@ -8,21 +8,16 @@ use mio::Waker;
 use rustix::io::Errno;
 use swarmlet_core::frame::{Frame, Kind};
 
-use super::load::Load;
+use super::stream::{Input, Signal, Stream};
 use super::Key;
 
 /// A message for a carrying thread.
 #[derive(Debug)]
 pub(super) enum Word {
-    Begin(Box<Load>),
-    Data(Key, Box<[u8]>),
-    Credit(Key, u32),
+    Begin(Key, Box<dyn Stream>),
+    Input(Key, Input),
     /// End a stream for this reason.
     End(Key, Errno),
-    /// The peer has ended the stream: read nothing more, and end once all received bytes are written.
-    Finish(Key),
-    /// Whether the peer of a stream is silent, and its reader should not wait for it.
-    Silent(Key, bool),
     /// A connection has room again.
     Drained(u64),
 }
@@ -63,11 +58,11 @@ impl Inbox {
         !self.lock().words.is_empty()
     }
 
-    pub(super) fn begin(&self, load: Load) {
+    pub(super) fn begin(&self, key: Key, window: u32, stream: Box<dyn Stream>) {
         let mut inner = self.lock();
         inner.is_used = true;
-        inner.open.insert(load.key, load.window.size);
-        self.say(inner, Word::Begin(Box::new(load)));
+        inner.open.insert(key, window as usize);
+        self.say(inner, Word::Begin(key, stream));
     }
 
     /// Accepts a frame; returns false when its stream is none of these.
@@ -78,11 +73,17 @@ impl Inbox {
             return false;
         };
         let word = match (frame.kind, frame.payload.first_chunk::<4>()) {
-            (Kind::Credit, Some(count)) => Word::Credit(key, u32::from_be_bytes(*count)),
+            (Kind::Credit, Some(count)) => {
+                Word::Input(key, Input::Credit(u32::from_be_bytes(*count)))
+            }
+            (Kind::Reuse, _) => match Signal::read(frame.payload) {
+                Some(signal) => Word::Input(key, Input::Signal(signal)),
+                None => Word::End(key, Errno::PROTO),
+            },
             _ if frame.payload.len() > *room => Word::End(key, Errno::PROTO),
             _ => {
                 *room -= frame.payload.len();
-                Word::Data(key, frame.payload.into())
+                Word::Input(key, Input::Data(frame.payload.into()))
             }
         };
         self.say(inner, word);
@@ -94,15 +95,15 @@ impl Inbox {
         let inner = self.lock();
         let is_open = inner.open.contains_key(&key);
         if is_open && gently {
-            self.say(inner, Word::Finish(key));
+            self.say(inner, Word::Input(key, Input::Finish));
         } else if is_open {
             self.say(inner, Word::End(key, Errno::CANCELED));
         }
         is_open
     }
 
-    pub(super) fn set_silent(&self, key: Key, is_silent: bool) {
-        self.say(self.lock(), Word::Silent(key, is_silent));
+    pub(super) fn tell(&self, key: Key, input: Input) {
+        self.say(self.lock(), Word::Input(key, input));
     }
 
     pub(super) fn drained(&self, conn: u64) {

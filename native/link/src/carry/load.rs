@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, IoSlice, Read, Write};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
-use std::time::Instant;
 
 use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
@@ -13,15 +12,13 @@ use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
 use swarmlet_core::frame::{Kind, HEADER};
 
-use super::inbox::Inbox;
-use super::window::Window;
-use super::{Carriage, Key};
-use crate::outbox::Outbox;
-use crate::shared::Shared;
-use crate::socket_end::{end_output, is_peer_broken, mark_broken, reset_on_close};
+use super::credit::Grants;
+use super::stream::{Channel, Input, Stream, Totals, Turn, Wait};
+use super::Carriage;
+use crate::socket_end::{end_output, reset_on_close};
 
 /// Bytes of one frame, which with its header fills one TLS record. Control messages pass between two frames.
-const CHUNK: usize = 16 * 1024 - HEADER;
+pub(super) const CHUNK: usize = 16 * 1024 - HEADER;
 /// The most bytes of one read, and the most frames of one write.
 pub(super) const READ_BYTES: usize = 7 * CHUNK;
 const WRITE_FRAMES: usize = 16;
@@ -47,7 +44,7 @@ impl End {
     /// Registers the descriptor with the poll. The poll refuses files on a disk, which are always ready.
     fn register(&mut self, registry: &Registry, token: Token, interest: Interest) {
         let descriptor = self.file.as_raw_fd();
-        self.is_ready = registry
+        self.is_ready |= registry
             .register(&mut SourceFd(&descriptor), token, interest)
             .is_err();
     }
@@ -58,8 +55,18 @@ struct Source {
     end: End,
     /// Bytes that were read and wait for room in the outbox; empty at the end of the source.
     held: Option<Box<[u8]>>,
-    /// It may be one end of a pair whose other end another stream has.
-    may_be_paired: bool,
+    /// Whether the poll reports more bytes after a short read. It reports an end only once, and nothing of a file.
+    is_drained_by_short_read: bool,
+}
+
+impl Source {
+    fn new(end: End, is_socket: bool) -> Self {
+        Self {
+            end,
+            held: None,
+            is_drained_by_short_read: is_socket,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -75,6 +82,16 @@ struct Sink {
 }
 
 impl Sink {
+    fn new(end: End, is_partial: bool) -> Self {
+        Self {
+            end,
+            queue: VecDeque::new(),
+            at: 0,
+            is_last: false,
+            is_partial,
+        }
+    }
+
     /// Writes the first items of the queue with one call, and removes what was written.
     fn write(&mut self) -> io::Result<usize> {
         let mut parts = [IoSlice::new(&[]); WRITE_FRAMES];
@@ -100,35 +117,17 @@ impl Sink {
     }
 }
 
-impl Drop for Sink {
-    fn drop(&mut self) {
-        if self.is_partial {
-            mark_broken(&self.end.file);
-        }
-    }
-}
-
 /// A stream with its descriptors.
 #[derive(Debug)]
 pub(super) struct Load {
-    pub key: Key,
-    pub sent: u64,
-    pub received: u64,
-    /// Whether the stream waits for its turn.
-    pub is_queued: bool,
-    /// Whether the stream is listed as waiting for room in its outbox.
-    pub is_listed: bool,
-    pub token: Token,
-    pub window: Window,
-    outbox: Arc<Outbox>,
+    pub channel: Channel,
+    sent: u64,
     credit: u64,
-    /// Bytes that the peer may send again, but has no credit for yet.
-    owed: usize,
-    /// Bytes of `owed` that the engine's thread accepts already.
-    promised: usize,
+    grants: Grants,
+    is_registered: bool,
     ends_with_source: bool,
     /// Whether a failure of its socket has still to end the stream.
-    pub ends_with_error: bool,
+    ends_with_error: bool,
     /// Whether the peer is silent; the stream then ends as soon as it awaits an answer.
     pub is_silent: bool,
     /// Whether bytes were sent since the last ones arrived.
@@ -138,53 +137,44 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub fn new(key: Key, outbox: Arc<Outbox>, carriage: Carriage) -> io::Result<Self> {
+    pub fn new(channel: Channel, carriage: Carriage, is_socket: bool) -> io::Result<Self> {
         let source = carriage.source.map(End::new).transpose()?;
         let sink = carriage.sink.map(End::new).transpose()?;
-        let window = carriage.window as usize;
-        let owed = if carriage.is_told || sink.is_none() {
-            0
-        } else {
-            window
-        };
         Ok(Self {
-            key,
+            channel,
             sent: 0,
-            received: 0,
-            is_queued: false,
-            is_listed: false,
-            token: Token(0),
-            window: Window::new(window, carriage.most_window as usize, Instant::now()),
-            outbox,
             credit: carriage.credit.into(),
-            owed,
-            promised: owed,
+            grants: Grants::new(carriage.window, carriage.most_window, carriage.is_told),
+            is_registered: false,
             ends_with_source: carriage.ends_with_source,
             ends_with_error: carriage.ends_with_error,
             is_silent: false,
             awaits_answer: false,
-            source: source.map(|end| Source {
-                end,
-                held: None,
-                may_be_paired: carriage.ends_with_error,
-            }),
-            sink: sink.map(|end| Sink {
-                is_partial: (!carriage.ends_with_source && reset_on_close(&end.file))
-                    || carriage.ends_with_error,
-                end,
-                queue: VecDeque::new(),
-                at: 0,
-                is_last: false,
+            source: source.map(|end| Source::new(end, is_socket)),
+            sink: sink.map(|end| {
+                let resets = !carriage.ends_with_source && reset_on_close(&end.file);
+                Sink::new(end, resets || carriage.ends_with_error)
             }),
         })
     }
 
+    /// Carries another connection, whose socket does not block. The poll may know that socket from the last one.
+    pub fn attach(&mut self, socket: Arc<File>, is_registered: bool) {
+        let end = || End {
+            file: Arc::clone(&socket),
+            is_ready: true,
+        };
+        // The poll may have reported this connection's end already.
+        self.source = Some(Source::new(end(), false));
+        self.sink = Some(Sink::new(end(), reset_on_close(&socket)));
+        (self.is_registered, self.awaits_answer) = (is_registered, false);
+    }
+
     /// Registers the source and the sink with one token.
-    pub fn register(&mut self, registry: &Registry, token: Token) {
-        self.token = token;
+    fn register(&mut self, registry: &Registry, token: Token) {
         match (&mut self.source, &mut self.sink) {
             (Some(source), Some(sink)) if Arc::ptr_eq(&source.end.file, &sink.end.file) => {
-                let both = Interest::READABLE | Interest::WRITABLE;
+                let both = Interest::READABLE | Interest::WRITABLE | Interest::PRIORITY;
                 source.end.register(registry, token, both);
                 sink.end.is_ready = source.end.is_ready;
             }
@@ -199,23 +189,8 @@ impl Load {
         }
     }
 
-    /// Notes what the poll reports of a descriptor.
-    pub fn ready(&mut self, event: &Readiness) {
-        if let Some(source) = &mut self.source {
-            source.end.is_ready |=
-                event.is_readable() || event.is_read_closed() || event.is_error();
-        }
-        if let Some(sink) = &mut self.sink {
-            sink.end.is_ready |= event.is_writable() || event.is_write_closed() || event.is_error();
-        }
-    }
-
-    pub fn grant(&mut self, count: u32) {
-        self.credit = self.credit.saturating_add(count.into());
-    }
-
     /// Queues received bytes for the sink; empty `data` is the end.
-    pub fn take(&mut self, data: Box<[u8]>) {
+    fn receive(&mut self, data: Box<[u8]>) {
         (self.awaits_answer, self.is_silent) = (false, false);
         if let Some(sink) = &mut self.sink {
             if data.is_empty() {
@@ -226,45 +201,8 @@ impl Load {
         }
     }
 
-    /// Stops reading, and ends once all received bytes are written: the peer sends no more.
-    pub fn finish(&mut self) {
-        self.source = None;
-        if let Some(sink) = &mut self.sink {
-            sink.is_last = true;
-        }
-    }
-
-    /// Returns whether data or credit waits for room in the outbox.
-    pub fn is_blocked(&self) -> bool {
-        self.promised > 0
-            || self
-                .source
-                .as_ref()
-                .is_some_and(|source| source.held.is_some())
-    }
-
-    pub fn is_over(&self) -> bool {
-        self.source.is_none() && self.sink.is_none()
-    }
-
-    /// Reads and writes without blocking; returns true when more can be moved at once.
-    pub fn step(
-        &mut self,
-        shared: &Shared,
-        inbox: &Inbox,
-        buffer: &mut [u8],
-        spare: &mut usize,
-    ) -> io::Result<bool> {
-        let more_to_write = self.write(spare)?;
-        self.settle(shared, inbox)?;
-        let more_to_read = self.read(shared, buffer)?;
-        if self.is_silent && self.awaits_answer {
-            return Err(Errno::TIMEDOUT.into());
-        }
-        Ok(more_to_write || more_to_read)
-    }
-
-    fn read(&mut self, shared: &Shared, buffer: &mut [u8]) -> io::Result<bool> {
+    /// Reads and sends; returns true when more can be read at once.
+    fn read(&mut self, turn: &Turn<'_>, buffer: &mut [u8]) -> io::Result<bool> {
         for _ in 0..TURNS {
             let Some(source) = &mut self.source else {
                 return Ok(false);
@@ -275,14 +213,14 @@ impl Load {
                 None if self.credit == 0 || !source.end.is_ready => return Ok(false),
                 None => {
                     // What the outbox does not take is held, so a stream reads little more than fits.
-                    let frames = (self.outbox.room_for_data() / (HEADER + CHUNK)).max(1);
+                    let frames = (self.channel.outbox.room_for_data() / (HEADER + CHUNK)).max(1);
                     let credit = usize::try_from(self.credit).unwrap_or(usize::MAX);
                     let most = credit.min(frames * CHUNK).min(buffer.len());
                     match read_some(&source.end.file, buffer.get_mut(..most)) {
-                        Ok(0) if source.may_be_paired && is_peer_broken(&source.end.file) => {
-                            return Err(Errno::CONNRESET.into());
+                        Ok(count) => {
+                            source.end.is_ready = count == most || !source.is_drained_by_short_read;
+                            buffer.get(..count).unwrap_or_default()
                         }
-                        Ok(count) => buffer.get(..count).unwrap_or_default(),
                         Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                             source.end.is_ready = false;
                             return Ok(false);
@@ -298,7 +236,7 @@ impl Load {
             let mut rest = data;
             loop {
                 let (frame, after) = rest.split_at_checked(CHUNK).unwrap_or((rest, &[]));
-                if !send(shared, self.key, &self.outbox, Kind::Data, frame)? {
+                if !self.channel.send(turn, Kind::Data, frame)? {
                     source.held = Some(rest.into());
                     return Ok(false);
                 }
@@ -338,10 +276,7 @@ impl Load {
             turns -= 1;
             match sink.write() {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => {
-                    self.owed += count + self.window.count(count, spare, Instant::now);
-                    self.received += count as u64;
-                }
+                Ok(count) => self.grants.count(count, spare),
                 Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => {
                     sink.end.is_ready = false;
                 }
@@ -351,35 +286,65 @@ impl Load {
         }
         Ok(turns == 0)
     }
-
-    /// Grants the peer new credit for written bytes, once they are a quarter of the window.
-    fn settle(&mut self, shared: &Shared, inbox: &Inbox) -> io::Result<()> {
-        let is_last = self.sink.as_ref().is_none_or(|sink| sink.is_last);
-        if is_last || self.owed < self.window.size.div_ceil(4) {
-            return Ok(());
-        }
-        // The limit rises first: the peer may use the credit before this thread goes on.
-        inbox.granted(self.key, self.owed - self.promised);
-        self.promised = self.owed;
-        let count = u32::try_from(self.owed).unwrap_or(u32::MAX);
-        let payload = count.to_be_bytes();
-        if send(shared, self.key, &self.outbox, Kind::Credit, &payload)? {
-            (self.owed, self.promised) = (0, 0);
-        }
-        Ok(())
-    }
 }
 
-fn send(
-    shared: &Shared,
-    key: Key,
-    outbox: &Outbox,
-    kind: Kind,
-    payload: &[u8],
-) -> io::Result<bool> {
-    shared
-        .send(key.0, outbox, kind, key.1, payload)
-        .map_err(|_| Errno::PROTO.into())
+impl Stream for Load {
+    fn take(&mut self, input: Input) {
+        match input {
+            Input::Data(data) => self.receive(data),
+            Input::Credit(count) => self.credit = self.credit.saturating_add(count.into()),
+            Input::Silent(is_silent) => self.is_silent = is_silent,
+            Input::Finish => {
+                self.source = None;
+                if let Some(sink) = &mut self.sink {
+                    sink.is_last = true;
+                }
+            }
+            Input::Signal(_) | Input::Caller(_) => {}
+        }
+    }
+
+    fn note(&mut self, event: &Readiness) -> bool {
+        if let Some(source) = &mut self.source {
+            let has_end = event.is_read_closed() || event.is_error();
+            source.end.is_ready |= event.is_readable() || has_end;
+            // A read also stops short at urgent data.
+            source.is_drained_by_short_read &= !has_end && !event.is_priority();
+        }
+        if let Some(sink) = &mut self.sink {
+            sink.end.is_ready |= event.is_writable() || event.is_write_closed() || event.is_error();
+        }
+        event.is_error() && std::mem::take(&mut self.ends_with_error)
+    }
+
+    fn step(&mut self, turn: &mut Turn<'_>) -> io::Result<Wait> {
+        if !std::mem::replace(&mut self.is_registered, true) {
+            self.register(turn.registry, turn.token);
+        }
+        let more_to_write = self.write(turn.spare)?;
+        let is_last = self.sink.as_ref().is_none_or(|sink| sink.is_last);
+        let is_granted = is_last || self.grants.settle(&self.channel, turn)?;
+        let buffer = std::mem::take(&mut turn.buffer);
+        let more_to_read = self.read(turn, buffer);
+        turn.buffer = buffer;
+        let has_more = more_to_read? || more_to_write;
+        Ok(match (&self.source, &self.sink) {
+            (None, None) => Wait::Over,
+            _ if self.is_silent && self.awaits_answer => return Err(Errno::TIMEDOUT.into()),
+            _ if has_more => Wait::Turn,
+            (Some(Source { held: Some(_), .. }), _) => Wait::Room,
+            _ if !is_granted => Wait::Room,
+            _ => Wait::Event,
+        })
+    }
+
+    fn totals(&self) -> Totals {
+        Totals {
+            sent: self.sent,
+            received: self.grants.passed,
+            grown: self.grants.window.grown,
+        }
+    }
 }
 
 fn read_some(mut file: &File, buffer: Option<&mut [u8]>) -> io::Result<usize> {

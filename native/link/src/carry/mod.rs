@@ -4,9 +4,15 @@
 //! more than its bytes. A separate thread carries all other streams, because a slow disk must not delay a heartbeat; it
 //! starts with the first of them. Each side sends no more than the other has granted.
 
+mod credit;
 mod inbox;
 mod load;
+mod permit;
+mod pool;
 mod porter;
+mod relay;
+mod reuse;
+mod stream;
 mod window;
 
 use std::fs::File;
@@ -22,9 +28,16 @@ use swarmlet_host::sys::Delivery;
 use crate::ending::describe;
 use crate::engine::{Engine, EngineError};
 use crate::shared::Shared;
+use credit::Grants;
 pub(crate) use inbox::Inbox;
 use load::Load;
+pub use permit::Permit;
+pub use pool::Pool;
+pub(crate) use pool::{Caller, Idle};
 pub(crate) use porter::{Porter, FIRST_TOKEN};
+use relay::{Leg, Side};
+use reuse::{CallerEnd, ReplicaEnd};
+use stream::{Channel, Input, Stream};
 
 /// The largest number of ready descriptors that one round of the separate thread handles.
 const READINESS: usize = 256;
@@ -51,6 +64,30 @@ pub struct Carriage {
     pub ends_with_source: bool,
     /// Whether a failed socket ends the stream within seconds, even while nothing is read or written.
     pub ends_with_error: bool,
+    /// Lets the stream of a connection carry further connections after it.
+    pub reuse: Option<Reuse>,
+}
+
+/// The end of a stream that is used again.
+#[derive(Debug)]
+pub enum Reuse {
+    /// On the node of the caller: the stream waits in this pool, under the name of its target.
+    Caller(Pool, String),
+    /// On the node of the replica: the stream connects to the same address while the permit holds.
+    Replica(Permit),
+}
+
+/// One of two streams to join.
+#[derive(Clone, Copy, Debug)]
+pub struct Relayed {
+    /// Its connection.
+    pub conn: u64,
+    /// Its number.
+    pub stream: u16,
+    /// Bytes that the peer has granted so far.
+    pub credit: u32,
+    /// Bytes that the peer is granted now.
+    pub window: u32,
 }
 
 impl Carriage {
@@ -121,35 +158,100 @@ fn run_thread(mut poll: Poll, mut porter: Porter) {
     }
 }
 
+fn failed(cause: &io::Error) -> EngineError {
+    EngineError::new("carry-failed", describe(cause))
+}
+
 impl Engine {
     /// Carries bytes between a stream and descriptors from now on; returns false when the connection is gone.
     ///
     /// # Errors
     /// The stream is carried already, or the system has no thread or descriptor left.
     pub fn carry(&self, conn: u64, stream: u16, carriage: Carriage) -> Result<bool, EngineError> {
-        let Some(outbox) = self.shared.outboxes().get(&conn).cloned() else {
-            return Ok(false);
-        };
-        let is_connection = carriage.is_connection();
-        Load::new((conn, stream), outbox, carriage)
-            .and_then(|load| self.begin(load, is_connection))
-            .map(|()| true)
-            .map_err(|cause| EngineError::new("carry-failed", describe(&cause)))
+        let begun = self.channel((conn, stream)).and_then(|channel| {
+            channel.map_or(Ok(false), |one| self.begin(one, carriage).map(|()| true))
+        });
+        begun.map_err(|cause| failed(&cause))
     }
 
-    fn begin(&self, load: Load, is_connection: bool) -> io::Result<()> {
-        let carriers = &self.shared.carriers;
-        if carriers.both().iter().any(|inbox| inbox.has(load.key)) {
+    /// Passes the frames of two streams to each other from now on; returns false when a connection is gone.
+    ///
+    /// With a `permit` the caller may use its stream for further connections.
+    ///
+    /// # Errors
+    /// One of the streams is carried already.
+    pub fn relay(
+        &self,
+        caller: Relayed,
+        replica: Relayed,
+        most_window: u32,
+        permit: Option<Permit>,
+    ) -> Result<bool, EngineError> {
+        let side = |end: Relayed| {
+            let channel = self.channel((end.conn, end.stream));
+            let grants = Grants::new(end.window, most_window, false);
+            channel
+                .map(|channel| channel.map(|one| Side::new(one, end.credit, grants)))
+                .map_err(|cause| failed(&cause))
+        };
+        let (Some(near), Some(far)) = (side(caller)?, side(replica)?) else {
+            return Ok(false);
+        };
+        let inbox = &self.shared.carriers.connections;
+        for (end, leg) in [caller, replica].iter().zip(Leg::pair(near, far, permit)) {
+            inbox.begin((end.conn, end.stream), end.window, Box::new(leg));
+        }
+        self.shared.mailbox.wake();
+        Ok(true)
+    }
+
+    /// Returns the way to the peer of a new stream; `None` when the connection is gone.
+    fn channel(&self, key: Key) -> io::Result<Option<Channel>> {
+        let Some(outbox) = self.shared.outboxes().get(&key.0).cloned() else {
+            return Ok(None);
+        };
+        if self.shared.carriers.both().iter().any(|one| one.has(key)) {
             return Err(Errno::ALREADY.into());
         }
-        if is_connection {
-            carriers.connections.begin(load);
+        Ok(Some(Channel { key, outbox }))
+    }
+
+    fn begin(&self, channel: Channel, mut carriage: Carriage) -> io::Result<()> {
+        let (carriers, key, window) = (&self.shared.carriers, channel.key, carriage.window);
+        let socket = carriage.sink.clone().filter(|_| carriage.is_connection());
+        let reuse = carriage.reuse.take();
+        let load = Load::new(channel, carriage, socket.is_some())?;
+        if let Some(socket) = socket {
+            let stream = self.of_connection(load, socket, reuse);
+            carriers.connections.begin(key, window, stream);
             self.shared.mailbox.wake();
         } else {
             carriers.others.wake_by(|| start_thread(&self.shared))?;
-            carriers.others.begin(load);
+            carriers.others.begin(key, window, Box::new(load));
         }
         Ok(())
+    }
+
+    fn of_connection(
+        &self,
+        load: Load,
+        socket: Arc<File>,
+        reuse: Option<Reuse>,
+    ) -> Box<dyn Stream> {
+        match reuse {
+            Some(Reuse::Caller(pool, target)) => {
+                let (engine, key) = (Arc::downgrade(&self.shared), load.channel.key);
+                Box::new(CallerEnd::new(load, pool, target, Idle { engine, key }))
+            }
+            Some(Reuse::Replica(permit)) => {
+                let peer = SockRef::from(&socket).peer_addr();
+                match peer.ok().and_then(|peer| peer.as_socket()) {
+                    Some(address) => Box::new(ReplicaEnd::new(load, permit, socket, address)),
+                    None => Box::new(load),
+                }
+            }
+            None => Box::new(load),
+        }
     }
 
     /// Returns how well the peer of a connection acknowledges what it is sent; `None` when the connection is gone.
@@ -161,7 +263,7 @@ impl Engine {
     /// Marks the peer of a carried socket as silent or not. While it is, the stream ends as soon as it awaits an answer.
     pub fn set_silent(&self, conn: u64, stream: u16, is_silent: bool) {
         let connections = &self.shared.carriers.connections;
-        connections.set_silent((conn, stream), is_silent);
+        connections.tell((conn, stream), Input::Silent(is_silent));
         self.shared.mailbox.wake();
     }
 

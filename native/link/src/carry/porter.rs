@@ -1,6 +1,6 @@
 //! Moves the bytes of one thread's streams, one stream at a time, as its messages and descriptors allow.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,8 @@ use mio::{Registry, Token};
 use rustix::io::Errno;
 
 use super::inbox::{Inbox, Word};
-use super::load::{Load, READ_BYTES};
+use super::load::READ_BYTES;
+use super::stream::{Stream, Totals, Turn, Wait};
 use super::window::SPARE;
 use super::Key;
 use crate::event::Event;
@@ -21,6 +22,17 @@ pub(crate) const FIRST_TOKEN: usize = 1 << (usize::BITS - 1);
 const MOST_TURNS: usize = 32;
 /// Time in which the peer may still take what a failed socket had received.
 const GRACE: Duration = Duration::from_secs(5);
+/// The time between two turns of a stream that has a deadline.
+const TICK: Duration = Duration::from_millis(100);
+
+struct Entry {
+    stream: Box<dyn Stream>,
+    token: Token,
+    /// Whether the stream waits for its turn.
+    is_queued: bool,
+    /// Whether the stream is listed as waiting for room in its outbox.
+    is_listed: bool,
+}
 
 /// The streams of a connection that wait for room in its outbox. Those that sent nothing in their turn go first.
 #[derive(Default)]
@@ -32,13 +44,16 @@ struct Blocked {
 pub(crate) struct Porter {
     shared: Arc<Shared>,
     inbox: Arc<Inbox>,
-    loads: HashMap<Key, Load>,
+    entries: HashMap<Key, Entry>,
     tokens: HashMap<Token, Key>,
     blocked: HashMap<u64, Blocked>,
     /// Bytes by which windows may still grow.
     spare: usize,
     /// The streams whose sockets have failed, with the end of their grace, earliest first.
     failed: VecDeque<(Instant, Token)>,
+    /// The streams that get a turn at `next_tick`.
+    timed: HashSet<Key>,
+    next_tick: Option<Instant>,
     last_token: usize,
     ready: VecDeque<Key>,
     buffer: Vec<u8>,
@@ -49,11 +64,13 @@ impl Porter {
         Self {
             shared,
             inbox,
-            loads: HashMap::new(),
+            entries: HashMap::new(),
             tokens: HashMap::new(),
             blocked: HashMap::new(),
             spare: SPARE,
             failed: VecDeque::new(),
+            timed: HashSet::new(),
+            next_tick: None,
             last_token: 0,
             ready: VecDeque::new(),
             buffer: vec![0; READ_BYTES],
@@ -65,7 +82,8 @@ impl Porter {
         if !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
-        let (at, _) = self.failed.front()?;
+        let grace = self.failed.front().map(|(at, _)| *at);
+        let at = grace.into_iter().chain(self.next_tick).min()?;
         Some(at.saturating_duration_since(Instant::now()))
     }
 
@@ -75,10 +93,7 @@ impl Porter {
             return;
         };
         let mut has_failed = false;
-        self.with(key, |load| {
-            load.ready(event);
-            has_failed = event.is_error() && std::mem::take(&mut load.ends_with_error);
-        });
+        self.with(key, |entry| has_failed = entry.stream.note(event));
         if has_failed {
             self.failed
                 .push_back((Instant::now() + GRACE, event.token()));
@@ -91,11 +106,16 @@ impl Porter {
             return false;
         };
         for word in words {
-            self.hear(word, registry);
+            self.hear(word);
+        }
+        if self.next_tick.take_if(|at| *at <= Instant::now()).is_some() {
+            for key in std::mem::take(&mut self.timed) {
+                self.queue(key);
+            }
         }
         for _ in 0..self.ready.len().min(MOST_TURNS) {
             if let Some(key) = self.ready.pop_front() {
-                self.turn(key);
+                self.turn(key, registry);
             }
         }
         self.end_failed();
@@ -112,84 +132,117 @@ impl Porter {
         }
     }
 
-    fn hear(&mut self, word: Word, registry: &Registry) {
+    fn hear(&mut self, word: Word) {
         match word {
-            Word::Begin(load) => self.begin(*load, registry),
-            Word::Data(key, data) => self.with(key, |load| load.take(data)),
-            Word::Credit(key, count) => self.with(key, |load| load.grant(count)),
-            Word::Silent(key, is_silent) => self.with(key, |load| load.is_silent = is_silent),
-            Word::Finish(key) => self.with(key, Load::finish),
+            Word::Begin(key, stream) => self.begin(key, stream),
+            Word::Input(key, input) => {
+                let mut partner = None;
+                self.with(key, |entry| {
+                    entry.stream.take(input);
+                    partner = entry.stream.due_partner(false);
+                });
+                partner.into_iter().for_each(|key| self.queue(key));
+            }
             Word::End(key, why) => self.end(key, why.raw_os_error()),
             Word::Drained(conn) => {
                 let blocked = self.blocked.remove(&conn).unwrap_or_default();
                 for key in blocked.passed_over.into_iter().chain(blocked.served) {
-                    self.with(key, |load| load.is_listed = false);
+                    self.with(key, |entry| entry.is_listed = false);
                 }
             }
         }
     }
 
-    fn begin(&mut self, mut load: Load, registry: &Registry) {
+    fn begin(&mut self, key: Key, stream: Box<dyn Stream>) {
         loop {
             self.last_token = self.last_token.wrapping_add(1).max(FIRST_TOKEN);
             if !self.tokens.contains_key(&Token(self.last_token)) {
                 break;
             }
         }
-        load.register(registry, Token(self.last_token));
-        let key = load.key;
-        self.tokens.insert(load.token, key);
-        self.loads.insert(key, load);
-        self.with(key, |_| {});
+        let entry = Entry {
+            stream,
+            token: Token(self.last_token),
+            is_queued: false,
+            is_listed: false,
+        };
+        self.tokens.insert(entry.token, key);
+        self.entries.insert(key, entry);
+        self.queue(key);
     }
 
     /// Applies `tell` to a stream, and gives the stream a turn after that.
-    fn with(&mut self, key: Key, tell: impl FnOnce(&mut Load)) {
-        if let Some(load) = self.loads.get_mut(&key) {
-            tell(load);
-            if !std::mem::replace(&mut load.is_queued, true) {
+    fn with(&mut self, key: Key, tell: impl FnOnce(&mut Entry)) {
+        if let Some(entry) = self.entries.get_mut(&key) {
+            tell(entry);
+            if !std::mem::replace(&mut entry.is_queued, true) {
                 self.ready.push_back(key);
             }
         }
     }
 
-    fn turn(&mut self, key: Key) {
-        let Some(load) = self.loads.get_mut(&key) else {
+    fn queue(&mut self, key: Key) {
+        self.with(key, |_| {});
+    }
+
+    fn turn(&mut self, key: Key, registry: &Registry) {
+        let Some(entry) = self.entries.get_mut(&key) else {
             return;
         };
-        load.is_queued = false;
-        let sent = load.sent;
-        match load.step(&self.shared, &self.inbox, &mut self.buffer, &mut self.spare) {
+        entry.is_queued = false;
+        let sent = entry.stream.totals().sent;
+        let wait = entry.stream.step(&mut Turn {
+            shared: &self.shared,
+            inbox: &self.inbox,
+            registry,
+            token: entry.token,
+            buffer: &mut self.buffer,
+            spare: &mut self.spare,
+        });
+        let partner = entry.stream.due_partner(false);
+        match wait {
             Err(cause) => {
                 let why = cause.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
                 self.end(key, why);
             }
-            Ok(_) if load.is_over() => self.end(key, 0),
-            Ok(true) => self.with(key, |_| {}),
-            Ok(false) if load.is_blocked() && !load.is_listed => {
-                load.is_listed = true;
+            Ok(Wait::Over) => self.end(key, 0),
+            Ok(Wait::Turn) => self.queue(key),
+            Ok(Wait::Time) => {
+                self.timed.insert(key);
+                self.next_tick.get_or_insert_with(|| Instant::now() + TICK);
+            }
+            Ok(Wait::Room) if !entry.is_listed => {
+                entry.is_listed = true;
                 let blocked = self.blocked.entry(key.0).or_default();
-                if load.sent == sent {
+                if entry.stream.totals().sent == sent {
                     blocked.passed_over.push(key);
                 } else {
                     blocked.served.push(key);
                 }
             }
-            Ok(false) => {}
+            Ok(Wait::Room | Wait::Event) => {}
         }
+        partner.into_iter().for_each(|key| self.queue(key));
     }
 
     /// Closes the descriptors of a stream and reports its end.
     fn end(&mut self, key: Key, errno: i32) {
-        let Some(load) = self.loads.remove(&key) else {
+        let Some(entry) = self.entries.remove(&key) else {
             return;
         };
-        self.tokens.remove(&load.token);
-        self.spare += load.window.grown;
+        self.tokens.remove(&entry.token);
+        let Totals {
+            sent,
+            received,
+            grown,
+        } = entry.stream.totals();
+        self.spare += grown;
+        if let Some(partner) = entry.stream.due_partner(true) {
+            self.queue(partner);
+        }
         let (conn, stream) = key;
-        let (sent, received) = (load.sent, load.received);
         // The descriptors must be closed before the event reports the end.
-        drop(load);
+        drop(entry);
         self.inbox.ended(key);
         self.shared.events.push(Event::Carried {
             conn,

@@ -230,11 +230,11 @@ impl Driver {
                 msgpack::check(frame.payload)
                     .map_err(|cause| Ending::protocol(cause.to_string()))?;
             }
-            (Kind::Data | Kind::Credit, _) if conn.is_unproven() => {
+            (kind, _) if kind.is_streamed() && conn.is_unproven() => {
                 return Err(Ending::protocol("a stream before admission"));
             }
-            (Kind::Data | Kind::Credit, _) => {
-                if self.shared.carriers.take_frame(conn.id, frame) {
+            (Kind::Data | Kind::Credit | Kind::Reuse, _) => {
+                if self.shared.carriers.take_frame(conn.id, frame) || frame.kind == Kind::Reuse {
                     return Ok(());
                 }
             }

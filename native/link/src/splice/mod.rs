@@ -16,9 +16,10 @@ use mio::event::Event;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Events, Interest, Poll, Registry, Token, Waker};
 
+use crate::carry::{Caller, Pool};
 use crate::socket_end::{end_output, reset_on_close};
 use shortcuts::{Accepted, Shortcuts};
-pub use shortcuts::{Passed, Shortcut};
+pub use shortcuts::{Passed, Shortcut, Target};
 
 /// The most bytes that one read takes, and so the most that a stalled direction holds.
 const CHUNK: usize = 64 * 1024;
@@ -37,14 +38,22 @@ pub struct Splicer {
     registry: Registry,
 }
 
-#[derive(Default)]
 struct Mailbox {
     added: Vec<(usize, [OwnedFd; 2])>,
     ended: Vec<usize>,
     shortcuts: Shortcuts,
     /// Whether the bell has a byte to read.
     has_rung: bool,
+    ringer: UnixStream,
     is_stopping: bool,
+}
+
+impl Mailbox {
+    fn ring(&mut self) {
+        if !std::mem::replace(&mut self.has_rung, true) {
+            let _: io::Result<usize> = (&self.ringer).write(&[0]);
+        }
+    }
 }
 
 fn lock(mailbox: &Mutex<Mailbox>) -> MutexGuard<'_, Mailbox> {
@@ -59,16 +68,20 @@ impl Splicer {
     pub fn new(most_shortcut_pairs: usize) -> io::Result<Self> {
         let (poll, (bell, ringer)) = (Poll::new()?, UnixStream::pair()?);
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
-        let (mailbox, registry) = (
-            Arc::<Mutex<Mailbox>>::default(),
-            poll.registry().try_clone()?,
-        );
+        let registry = poll.registry().try_clone()?;
+        let mailbox = Arc::new(Mutex::new(Mailbox {
+            added: Vec::new(),
+            ended: Vec::new(),
+            shortcuts: Shortcuts::default(),
+            has_rung: false,
+            ringer,
+            is_stopping: false,
+        }));
         lock(&mailbox).shortcuts.limit = most_shortcut_pairs;
         let copier = Copier {
             mailbox: Arc::clone(&mailbox),
             poll,
             _waker: Arc::clone(&waker),
-            ringer,
             pairs: HashMap::new(),
             ready: VecDeque::new(),
             listeners: Vec::new(),
@@ -132,6 +145,11 @@ impl Splicer {
     /// Gives the shortcuts of a network an unconnected socket that does not block.
     pub fn add_spare(&self, network: u32, socket: OwnedFd) {
         lock(&self.mailbox).shortcuts.add_spare(network, socket);
+    }
+
+    /// Returns the streams that shortcuts use for replicas on other nodes.
+    pub fn pool(&self) -> Pool {
+        lock(&self.mailbox).shortcuts.pool.clone()
     }
 
     /// Returns whether a shortcut has a connection to an address that is younger than `age`.
@@ -235,7 +253,6 @@ struct Copier {
     poll: Poll,
     /// A waker that is closed loses its last event.
     _waker: Arc<Waker>,
-    ringer: UnixStream,
     pairs: HashMap<usize, Pair>,
     ready: VecDeque<usize>,
     /// The keys of the listeners at which connections may wait.
@@ -308,7 +325,8 @@ impl Copier {
             match accepted {
                 Accepted::Nothing => return false,
                 Accepted::Later => return true,
-                Accepted::Other => self.ring(),
+                Accepted::Other => lock(&self.mailbox).ring(),
+                Accepted::Stream(stream, client) => stream.offer(self.caller(*key, client)),
                 Accepted::Pair(number, sockets) => {
                     self.connecting
                         .insert(number, Instant::now() + CONNECT_TIME);
@@ -390,13 +408,16 @@ impl Copier {
             drop((one, other));
             lock(&self.mailbox).ended.push(number);
         }
-        self.ring();
+        lock(&self.mailbox).ring();
     }
 
-    fn ring(&self) {
-        let mut mailbox = lock(&self.mailbox);
-        if !std::mem::replace(&mut mailbox.has_rung, true) {
-            let _: io::Result<usize> = (&self.ringer).write(&[0]);
-        }
+    /// Returns a connection that goes to Python if its stream does not keep it.
+    fn caller(&self, key: u32, client: OwnedFd) -> Caller {
+        let mailbox = Arc::clone(&self.mailbox);
+        Caller::new(client, move |client| {
+            let mut mailbox = lock(&mailbox);
+            mailbox.shortcuts.pass(key, client);
+            mailbox.ring();
+        })
     }
 }

@@ -14,6 +14,9 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
 
+use crate::carry::{Idle, Pool};
+use crate::socket_end::{dial, disconnect};
+
 /// The token of a listener is this one plus its key.
 pub(super) const FIRST_TOKEN: usize = 1 << 30;
 /// The numbers of pairs that a shortcut has begun; Python has the lower ones.
@@ -31,7 +34,16 @@ pub struct Shortcut {
     /// The addresses that may connect.
     pub callers: HashSet<Ipv4Addr>,
     /// The replicas, which take turns.
-    pub targets: Vec<SocketAddrV4>,
+    pub targets: Vec<Target>,
+}
+
+/// A replica.
+#[derive(Debug)]
+pub enum Target {
+    /// One in the network of the shortcut.
+    Here(SocketAddrV4),
+    /// One on another node, by the name that its streams have in the pool.
+    Elsewhere(String),
 }
 
 /// A connection that Python has to decide.
@@ -49,6 +61,8 @@ pub struct Passed {
 pub(super) enum Accepted {
     /// The number of a new pair, the caller's socket, and one that is connecting.
     Pair(usize, [OwnedFd; 2]),
+    /// A stream to another node, and the caller's socket.
+    Stream(Idle, OwnedFd),
     /// One for Python, or one that its caller has given up.
     Other,
     /// No connection waits.
@@ -79,6 +93,7 @@ pub(super) struct Shortcuts {
     /// The most pairs that shortcuts may have.
     pub limit: usize,
     pub passed: Vec<Passed>,
+    pub pool: Pool,
 }
 
 impl Shortcuts {
@@ -153,13 +168,16 @@ impl Shortcuts {
             Err(_) => return Accepted::Later,
         };
         let (network, mut lacks_socket) = (entry.shortcut.network, false);
-        if let Some(target) = entry
-            .target_for(source)
-            .filter(|_| self.open.len() < self.limit)
+        let target = entry.target_for(source);
+        if let Some(Target::Elsewhere(name)) = target {
+            if let Some(stream) = self.pool.take(name) {
+                return Accepted::Stream(stream, client);
+            }
+        } else if let Some(&Target::Here(target)) = target.filter(|_| self.open.len() < self.limit)
         {
             let socket = self.spare.get_mut(&network).and_then(Vec::pop);
             lacks_socket = socket.is_none();
-            if let Some(socket) = socket.filter(|socket| dial(socket, target)) {
+            if let Some(socket) = socket.filter(|socket| dial(socket, target.into())) {
                 let (number, target, began) = (self.next_number(), *target.ip(), Instant::now());
                 self.open.insert(
                     number,
@@ -184,13 +202,17 @@ impl Shortcuts {
     /// Passes the caller of a pair to Python, because its replica did not accept it.
     pub fn give_up(&mut self, number: usize, client: OwnedFd) {
         if let Some(Open { key, .. }) = self.open.remove(&number) {
-            let lacks_socket = false;
-            self.passed.push(Passed {
-                key,
-                client,
-                lacks_socket,
-            });
+            self.pass(key, client);
         }
+    }
+
+    /// Passes a connection of a listener to Python.
+    pub fn pass(&mut self, key: u32, client: OwnedFd) {
+        self.passed.push(Passed {
+            key,
+            client,
+            lacks_socket: false,
+        });
     }
 
     /// Forgets a pair, and keeps its replica's socket if that can connect again.
@@ -198,12 +220,7 @@ impl Shortcuts {
         let Some(open) = self.open.remove(&number) else {
             return;
         };
-        // A socket that still has a peer may have bytes to deliver, which only a close does.
-        let is_closed = socket.peer_addr().is_err();
-        if is_closed
-            && rustix::net::connect_unspec(&socket).is_ok()
-            && matches!(socket.take_error(), Ok(None))
-        {
+        if disconnect(&socket) {
             self.add_spare(open.network, socket.into());
         }
     }
@@ -219,19 +236,11 @@ impl Shortcuts {
 }
 
 impl Entry {
-    fn target_for(&mut self, source: IpAddr) -> Option<SocketAddrV4> {
+    fn target_for(&mut self, source: IpAddr) -> Option<&Target> {
         if !matches!(source, IpAddr::V4(caller) if self.shortcut.callers.contains(&caller)) {
             return None;
         }
         self.turn = (self.turn + 1).checked_rem(self.shortcut.targets.len())?;
-        self.shortcut.targets.get(self.turn).copied()
+        self.shortcut.targets.get(self.turn)
     }
-}
-
-/// Begins to connect a socket that does not block; returns false if that fails at once.
-fn dial(socket: &OwnedFd, target: SocketAddrV4) -> bool {
-    matches!(
-        rustix::net::connect(socket, &target),
-        Ok(()) | Err(Errno::INPROGRESS)
-    )
 }

@@ -37,7 +37,7 @@ class Wire:
         self.frames.append((kind, stream, payload))
         self.news.set()
 
-    def carry(self, stream, source, sink, *, window, ends_with_source):
+    def carry(self, stream, source, sink, *, window, ends_with_source, reuse):
         return asyncio.ensure_future(asyncio.sleep(0))
 
     def data(self, stream):

@@ -158,7 +158,7 @@ async def test_a_node_that_was_too_slow_is_asked_last_for_a_while(monkeypatch, s
 async def test_a_direct_connection_comes_before_the_coordinator_and_serves_without_one() -> None:
     node = Node(elsewhere={"near": READY, "far": (81,)})
 
-    async def take_over(client: socket.socket) -> None:
+    async def take_over(client: socket.socket, _reuse: object) -> None:
         with client:
             client.sendall(b"directly")
 
