@@ -895,6 +895,9 @@ class Process:
     @property
     def stderr_fd(self) -> int: ...
     @property
+    def cgroup_id(self) -> int | None:
+        """The inode of its own control group of version 2, while that exists."""
+    @property
     def applied(self) -> dict[str, str]:
         """What was really enforced on it, in ``model.profile.Enforcement`` field names.
 

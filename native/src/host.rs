@@ -49,6 +49,11 @@ impl Process {
     }
 
     #[getter]
+    fn cgroup_id(&self, py: Python<'_>) -> Option<u64> {
+        py.detach(|| self.inner.cgroup_id())
+    }
+
+    #[getter]
     fn out_of_memory(&self, py: Python<'_>) -> Option<bool> {
         py.detach(|| self.inner.out_of_memory())
     }

@@ -13,15 +13,29 @@ _SOCK_DIAG: Final = 4
 _BY_FAMILY, _ERROR, _DONE = 20, 2, 3
 _ONE, _ALL = 0x1, 0x301
 _LISTENING: Final = 1 << 10
+_FIN_WAIT_1: Final = 4
+#: The attribute with the id of a control group, and the bytes of an entry before its attributes.
+_CGROUP_ID, _ENTRY_BYTES = 21, 72
 _HEADER: Final = struct.Struct("=IHHII")
 _MAPPED: Final = bytes(10) + b"\xff\xff"
 
 
 class Owner(NamedTuple):
-    """The user who made a socket, and the socket's inode, which is 0 once its program has closed it."""
+    """Who made a socket.
 
-    uid: int
+    Attributes:
+        uid: The user. Most kernels forget that when the program closes the socket.
+        inode: The socket's inode; 0 once the program has closed it.
+        cgroup: The id of the program's control group; 0 before Linux 5.8.
+    """
+
+    uid: int | None
     inode: int
+    cgroup: int = 0
+
+    def is_in(self, cgroup_inode: int | None) -> bool:
+        """Return whether the program is in a control group; a 32-bit inode has only half of the id."""
+        return bool(cgroup_inode) and cgroup_inode in {self.cgroup, self.cgroup & 0xFFFFFFFF}
 
 
 class SocketTable:
@@ -41,6 +55,18 @@ class SocketTable:
 
     def owner_of_peer(self, connection: socket.socket) -> Owner | None:
         """Return who made the other end of a connection within this network, unless the kernel forgot it."""
+        if (entry := self._peer(connection)) is None:
+            return None
+        uid, inode = struct.unpack_from("=II", entry, 64)
+        owner = Owner(uid if uid or inode else None, inode, _cgroup_of(entry))
+        return owner if any(owner) else None
+
+    def peer_has_sent_all(self, connection: socket.socket) -> bool:
+        """Return whether the other end has stopped sending, and all but its FIN is acknowledged."""
+        entry = self._peer(connection)
+        return entry is not None and (entry[1], *struct.unpack_from("=I", entry, 60)) == (_FIN_WAIT_1, 1)
+
+    def _peer(self, connection: socket.socket) -> bytes | None:
         (source, source_port), (target, target_port) = connection.getpeername(), connection.getsockname()
         ends = (source_port, target_port, socket.inet_aton(source), socket.inet_aton(target))
         identity = struct.pack("!HH16s16s4xq", *ends, -1)
@@ -48,8 +74,7 @@ class SocketTable:
             (entry,) = self._ask(socket.AF_INET, _ONE, 0xFFFF, identity)
         except FileNotFoundError:
             return None
-        owner = Owner(*struct.unpack_from("=II", entry, 64))
-        return owner if any(owner) and entry[4:8] == identity[:4] else None
+        return entry if entry[4:8] == identity[:4] else None
 
     def close(self) -> None:
         """Close the table, which keeps its network alive."""
@@ -76,6 +101,16 @@ class SocketTable:
                 if kind != _BY_FAMILY or flags == _ONE:
                     return
         raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+
+def _cgroup_of(entry: bytes) -> int:
+    at = _ENTRY_BYTES
+    while at < len(entry):
+        length, kind = struct.unpack_from("=HH", entry, at)
+        if kind == _CGROUP_ID:
+            return int(struct.unpack_from("=Q", entry, at + 4)[0])
+        at += max(4, length + -length % 4)
+    return 0
 
 
 def _is_loopback(entry: bytes) -> bool:

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -215,6 +216,12 @@ impl Group {
             }
         }
         Ok(entrances)
+    }
+
+    /// Returns the inode of the group in the unified tree, by which the kernel names it.
+    pub(crate) fn id(&self) -> Option<u64> {
+        let place = self.places.iter().find(|place| place.unified)?;
+        Some(fs::metadata(&place.directory).ok()?.ino())
     }
 
     /// Returns the processes in the group.

@@ -154,6 +154,11 @@ impl Process {
         &self.applied
     }
 
+    /// Returns the id of its own control group of version 2, while that exists.
+    pub fn cgroup_id(&self) -> Option<u64> {
+        self.state().group.as_ref()?.id()
+    }
+
     /// The shared places, such as `/tmp`, of which the process has its own.
     pub fn places(&self) -> &[&'static str] {
         &self.places

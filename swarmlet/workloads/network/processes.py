@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 
 from swarmlet.link.network_messages import Member
 from swarmlet.link.published_sockets import BACKLOG, reset
-from swarmlet.system.socket_table import SocketTable
+from swarmlet.system.held_close import hold_closes, release_close
+from swarmlet.system.socket_table import Owner, SocketTable
 from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import OpenPorts, ServicePort, variable_of
@@ -44,6 +45,7 @@ class _Address:
     def __init__(self) -> None:
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self.accepting: asyncio.Task[None] | None = None
+        hold_closes(self.socket)
         # The kernel takes back a port that it has chosen itself when its socket stops listening.
         while not self.socket.getsockname()[1]:
             with socket.socket() as probe:
@@ -169,21 +171,24 @@ class ProcessAddresses:
         with client:
             with contextlib.suppress(OSError):
                 if await self._may_use(key, client) and (target := self._target(key)):
+                    release_close(client, self.sockets)
                     await self._forwarder.to_service(client, target)
             reset(client)
 
     async def _may_use(self, key: ServicePort, client: socket.socket) -> bool:
         """Return whether a connection comes from a process that may use an address."""
-        owner, users = self.sockets.owner_of_peer(client), self._driver.uids
-        if owner is None:
-            self._with_drops.add(key.app)
-            return False
+        owner, users = self.sockets.owner_of_peer(client) or Owner(None, 0), self._driver.uids
         callers, members = self._table.callers(key.app, key.service), self._table.members
         allowed = {
             name
             for name, (app, workload_id, _) in self._callers.items()
             if app == key.app and workload_id in (members if callers is None else callers)
         }
+        if any(owner.is_in(self._driver.cgroups.get(name)) for name in allowed):
+            return True
+        if owner.uid is None:
+            self._with_drops.add(key.app)
+            return False
         suspects = {name for name, uid in users.items() if (uid or os.geteuid()) == owner.uid}
         is_possible = not suspects.isdisjoint(allowed)
         if not is_possible or owner.uid != os.geteuid():  # only the agent's own user is shared

@@ -87,6 +87,8 @@ class ProcessDriver:
         self._full: str | None = None
         #: The user id of each assignment whose directory was created.
         self.uids: dict[str, int | None] = {}
+        #: The id of the control group of each assignment's last run, where it had one.
+        self.cgroups: dict[str, int | None] = {}
         self._lack = lack_of()
         self._ports = Ports()
         self._user_names = UserNames()
@@ -233,7 +235,9 @@ class ProcessDriver:
         """Start a command as :meth:`_spawn`, in its directory, which is created if it is missing."""
         if name not in self.uids:
             bounds["uid"] = bounds["gid"] = self._make(name)
-        return self._spawn(command, env, directory, *more, **bounds)
+        started = self._spawn(command, env, directory, *more, **bounds)
+        self.cgroups[name] = started[0].cgroup_id
+        return started
 
     def _spawn(
         self,
@@ -330,6 +334,7 @@ class ProcessDriver:
     async def _remove(self, name: str) -> bool:
         """Free all that an assignment had; return whether its files are gone."""
         self.uids.pop(name, None)
+        self.cgroups.pop(name, None)
         self._user_names.remove(self._work.text_of(name))
         self._environments.pop(name, None)
         self._packages.leave(name)

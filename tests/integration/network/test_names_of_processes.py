@@ -8,9 +8,11 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import signal
 import socket
 import struct
 import threading
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -37,6 +39,15 @@ async def serve(reader, writer):
         if verb == "to":
             other = await asyncio.open_connection(*os.environ.get(f"SWARM_SERVICE_{word}", word).split(":"))
             await asyncio.gather(copy(reader, other[1]), copy(other[0], writer))
+        elif verb == "post":
+            writer.write(b"!")
+            await asyncio.sleep(0.5)
+            for number in range(50):
+                with socket.create_connection(os.environ[f"SWARM_SERVICE_{word}"].split(":")) as other:
+                    other.sendall(b"keep\\n%d " % number)
+        elif verb == "keep":
+            text = (await reader.read()).decode()
+            os.environ["KEPT"] = os.environ.get("KEPT", "") + text
         elif verb == "get":
             writer.write(os.environ.get(word, "").encode())
         elif verb == "greet":
@@ -91,7 +102,7 @@ def garden(store_on: str = "far", **fields: object) -> dict[str, object]:
 def cluster(tmp_path_factory) -> Iterator[Home]:
     with home_in(tmp_path_factory.mktemp("variables")) as home:
         home.start_cluster()
-        home.device("pi", token=home.token("--allow", "ports"), host=home.behind_router("pi"))
+        home.pi = home.device("pi", token=home.token("--allow", "ports"), host=home.behind_router("pi"))
         home.device("far", token=home.token(), host=home.behind_router("far"))
         home.device("nas", token=home.token("--allow", "ports"), SWARM_DIRECT_PORT="7947")
         for name in ("pi", "far", "nas"):
@@ -152,6 +163,21 @@ def test_a_visitor_does_not_either(cluster: Home, machine: str) -> None:
         connection.sendall(b"!")
         with pytest.raises(ConnectionResetError):
             connection.recv(1)
+
+
+@pytest.mark.parametrize("service", [b"GATE", b"STORE", b"NEAR"])
+def test_a_process_that_sends_and_closes_at_once_loses_nothing_while_its_agent_is_busy(
+    cluster: Home, service: bytes
+) -> None:
+    def kept() -> list[int]:
+        return sorted(map(int, ask(cluster, b"to %s\nget KEPT\n" % service).split()))
+
+    with connect(cluster, b"post %s\n" % service) as connection:
+        assert connection.recv(1) == b"!"
+        cluster.pi.process.send_signal(signal.SIGSTOP)
+        time.sleep(1.5)
+        cluster.pi.process.send_signal(signal.SIGCONT)
+    eventually(lambda: kept() == [*range(50)], "all messages")
 
 
 def test_more_connections_than_other_streams_pass_between_two_nodes_at_a_time(cluster: Home) -> None:

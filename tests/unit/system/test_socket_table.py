@@ -54,8 +54,8 @@ def test_the_other_end_has_its_user_and_its_inode_until_it_is_closed(table) -> N
     caller, accepted = connection()
     with accepted:
         with caller:
-            assert table.owner_of_peer(accepted) == Owner(os.geteuid(), os.fstat(caller.fileno()).st_ino)
-        assert table.owner_of_peer(accepted) in {None, Owner(os.geteuid(), 0)}
+            assert table.owner_of_peer(accepted)[:2] == (os.geteuid(), os.fstat(caller.fileno()).st_ino)
+        assert (table.owner_of_peer(accepted) or Owner(None, 0))[:2] in {(None, 0), (os.geteuid(), 0)}
 
 
 @pytest.mark.parametrize("listens", [False, True])

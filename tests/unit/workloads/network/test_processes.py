@@ -33,7 +33,11 @@ def job(name: str, **fields) -> SimpleNamespace:
 async def node(uids: dict[str, int | None], pids: dict[str, int] | None = None):
     """Yield the addresses of a node that runs the processes in ``uids``."""
     table = table_of(web=WEB, mine=MINE, blog=Member("blog", "blog"), db=route())
-    driver = SimpleNamespace(uids=uids, running={pid: job(name) for name, pid in (pids or {}).items()})
+    driver = SimpleNamespace(
+        uids=uids,
+        cgroups={"web": 71, "mine": 72},
+        running={pid: job(name) for name, pid in (pids or {}).items()},
+    )
     forwarder = Forwarder(table, None, asyncio.create_task)
     with contextlib.closing(
         ProcessAddresses(table, OpenPorts(), forwarder, driver, asyncio.create_task)
@@ -116,6 +120,9 @@ async def test_with_one_user_for_all_only_an_allowed_process_that_holds_the_sock
         (Owner(os.geteuid(), 0), {"web": None, "mine": None}, False),
         (Owner(os.geteuid(), 0), {"web": None, "blog": None}, False),
         (Owner(UIDS["web"], 0), UIDS, True),
+        (Owner(None, 0, 71), dict.fromkeys(UIDS), True),
+        (Owner(None, 0, 72), dict.fromkeys(UIDS), False),
+        (Owner(None, 0, 1), {"web": None}, False),
     ],
 )
 async def test_a_closed_socket_counts_only_if_no_other_workload_can_have_made_it(
