@@ -1032,7 +1032,8 @@ class Splicer:
     ) -> None:
         """Accept at a listener, and join the connections of ``callers`` with the ``targets`` in turn.
 
-        The descriptor is copied. For a known ``key`` only the rules change. All addresses are IPv4.
+        The descriptor is copied. For a known ``key`` only the rules change. All addresses are IPv4;
+        a unix socket takes every caller.
         A target that is a name stands for the idle streams to a replica on another node (``Engine.carry``).
         """
     def remove_shortcut(self, key: int) -> None:

@@ -53,17 +53,24 @@ class _Scene:
     def __init__(self, plan: Plan, home: Home) -> None:
         self.plan, self.home, self.outside = plan, home, home.host("outside")
         self.agents: dict[str, Running] = {}
+        #: The node that answered the last GET at a domain. The proxy keeps using that connection.
+        self.in_use = ""
 
     def start(self, node: str, token: str | None = None) -> None:
         readable = f"{Path(os.environ['CADDY']).parent}:{self.plan.directory}/pages"
         self.agents[node] = self.home.device(node, token=token, SWARM_READABLE_DIRS=readable)
 
-    def asker(self, name: str, port: int = 80, node: str = "gate") -> Callable[[], bool]:
+    def asker(
+        self, name: str, port: int = 80, node: str = "gate", body: bytes | None = None
+    ) -> Callable[[], bool]:
         visitor = Visitor(self.outside, self.home.host(node).address)
 
         def ask() -> bool:
             with contextlib.suppress(OSError, http.client.HTTPException):
-                return visitor.ask(f"http://{name}.local", port=port).status == 200
+                answer = visitor.ask(f"http://{name}.local", body, port)
+                if (answer.status, port, body) == (200, 80, None):
+                    self.in_use = answer.body.decode().strip()
+                return answer.status == 200
             return False
 
         return ask
@@ -170,25 +177,30 @@ def _power_cuts(scene: _Scene) -> Iterator[Figure]:
     haproxy = home.start(
         [shutil.which("haproxy"), "-db", "-f", str(settings)], "haproxy.log", home.host("gate")
     )
-    askers = scene.asker("twice"), scene.asker("twice", _PUBLISHED, "desk"), scene.asker("twice", _OF_HAPROXY)
+    ways = {
+        "a domain": scene.asker("twice"),
+        "a domain, POST requests": scene.asker("twice", body=b""),
+        "a published port": scene.asker("twice", _PUBLISHED, "desk"),
+    }
+    askers = *ways.values(), scene.asker("twice", _OF_HAPROXY)
     times, peer_sent = [], []
     for _ in range(scene.plan.pick(3, 1)):
         scene.settle()
         with contextlib.ExitStack() as stack:
             seen = [stack.enter_context(_visited(ask)) for ask in askers]
             time.sleep(2)
-            home.host("two").unplug()
+            (victim := home.host(scene.in_use)).unplug()
             cut = time.monotonic()
             time.sleep(scene.plan.pick(25, 25, 3))
-            home.host("two").plug()
+            victim.plug()
         times.append([_outage(bad, cut) for bad in seen])
         peer_sent.append(max((cut, *(one.sent for one in seen[-1]))) - cut)
     haproxy.stop()
     note = (
-        f"one of two replicas is cut off for 25 s; {_METHOD}; the peer has default health checks, and stopped"
-        f" choosing that replica after {statistics.median(peer_sent):.1f} s"
+        f"of two replicas, the one that the proxy used last is cut off for 25 s; {_METHOD}; the peer has"
+        f" default health checks, and stopped choosing it after {statistics.median(peer_sent):.1f} s"
     )
-    for index, way in enumerate(("a domain", "a published port")):
+    for index, way in enumerate(ways):
         pairs = [(one[index], one[-1]) for one in times]
         figure = compared(f"outage after a power cut, at {way}", pairs, "s", "HAProxy", note=note)
         figure.bar, figure.met = "3 s", figure.value <= 3 and figure.ratio < 1

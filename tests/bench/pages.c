@@ -1,4 +1,4 @@
-/* A web server for outages.py: it answers each request of a connection with a page of 1 kB.   pages PORT */
+/* A web server for outages.py: it answers each request of a connection with a page of 1 kB that names its node.   pages PORT */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <netinet/tcp.h>
@@ -22,7 +22,7 @@ static void *answer(void *descriptor) {
 }
 
 int main(int argc, char **argv) {
-  length = sprintf(page, "HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n%1000s", "");
+  length = sprintf(page, "HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n%1000s", getenv("SWARM_NODE_NAME"));
   const struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(atoi(argv[1]))};
   const int listener = socket(AF_INET, SOCK_STREAM, 0);
   setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));

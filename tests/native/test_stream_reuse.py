@@ -129,6 +129,20 @@ def test_an_idle_stream_ends_on_both_nodes(way: Way) -> None:
     assert way.gives_python_the_next_caller()
 
 
+def test_a_caller_at_a_unix_socket_gets_an_idle_stream(way: Way) -> None:
+    def call() -> socket.socket:
+        (caller := way.own(socket.socket(socket.AF_UNIX))).connect(listener.getsockname())
+        return caller
+
+    listener = way.own(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
+    listener.bind("")
+    listener.listen()
+    way.splicer.set_shortcut(2, listener.fileno(), 2, [], ["db"])
+    way.call = call
+    talk(*way.open())
+    talk(*way.again())
+
+
 def test_a_stranger_gets_no_idle_stream(way: Way) -> None:
     talk(*way.open())
     assert way.gives_python_the_next_caller("127.0.0.2")

@@ -222,8 +222,9 @@ class NodeNetwork:
         finally:
             self._processes.close()
             self.forwarder.splices.close()
-            if self._containers is not None:
-                self._containers.close()
+            for part in (self._containers, self._proxies):
+                if part is not None:
+                    part.close()
 
     async def _look(self) -> None:
         table, runs = self.table, self._parts.runner.runs()

@@ -21,13 +21,15 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from functools import partial
 from pathlib import Path
 
-from swarmlet.link.network_messages import PROXY_APP
+from swarmlet.link.network_messages import PROXY_APP, Route
 from swarmlet.link.published_sockets import BACKLOG, reset
+from swarmlet.link.splice import Shortcut
 from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT
 from swarmlet.workloads.driver_protocol import Job, is_safe_name
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.addresses import ServicePort
 from swarmlet.workloads.network.forwarder import Forwarder
+from swarmlet.workloads.network.service_listener import ServiceListener
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.resources.grants import Grant, HostPath
 
@@ -50,7 +52,8 @@ class ProxySockets:
         self._for_engine = for_engine
         self._folders: dict[str, Path] = {}
         self._ports: dict[str, ServicePort] = {}
-        self._listeners: dict[tuple[Path, str], asyncio.Task[None]] = {}
+        self._listeners: dict[tuple[Path, str], ServiceListener] = {}
+        self._network = forwarder.splices.new_key()
 
     async def grant(self, job: Job) -> Grant:
         """Return the folders of a proxy."""
@@ -74,21 +77,34 @@ class ProxySockets:
 
         Caddy tries again while it finds no socket, also for requests that it must not send twice.
         """
-        self._ports = {}
+        self._ports, shortcuts = {}, dict[str, Shortcut | None]()
         for route in self._table.routes.get(PROXY_APP, {}).values():
             served = [port for port in self._forwarder.served(route) if route.port in {0, port}]
             if served and is_safe_name(route.service):
                 self._ports[route.service] = ServicePort(PROXY_APP, route.service, min(served))
+                shortcuts[route.service] = self._shortcut(route, min(served))
         folders = filter(None, map(self._folder_of, assignment_ids))
         wanted = {(folder, service) for folder in folders for service in self._ports}
         for key in self._listeners.keys() - wanted:
-            self._listeners.pop(key).cancel()
+            self._listeners.pop(key).close()
             (key[0] / f"services/{key[1]}.sock").unlink(missing_ok=True)
         for folder, service in wanted - self._listeners.keys():
             server = _listen(folder / "services", f"{service}.sock")
-            accepting = self._spawn(self._forwarder.accept(server, service, partial(self._serve, service)))
-            accepting.add_done_callback(partial(_close, server))
-            self._listeners[folder, service] = accepting
+            self._listeners[folder, service] = ServiceListener(
+                server, service, partial(self._serve, service), None, self._forwarder, self._spawn
+            )
+        for (_, service), listener in self._listeners.items():
+            listener.follow(shortcuts[service])
+
+    def close(self) -> None:
+        """Stop listening; the proxy runs on."""
+        while self._listeners:
+            self._listeners.popitem()[1].close()
+
+    def _shortcut(self, route: Route, port: int) -> Shortcut | None:
+        """Return the rules for a service on other nodes: Caddy opens a connection for each POST."""
+        targets = () if self._forwarder.here(route, port) else self._forwarder.elsewhere(route, port)
+        return Shortcut(self._network, (), (*targets,)) if targets else None
 
     def dial(self, assignment_id: str, port: int) -> socket.socket:
         """Return a connection to a port of a proxy, which may have put a link there.
@@ -136,7 +152,7 @@ class ProxySockets:
 
     async def _serve(self, service: str, client: socket.socket) -> None:
         if port := self._ports.get(service):
-            await self._forwarder.to_service(client, port)
+            await self._forwarder.to_service(client, port, has_shortcut=True)
         else:
             reset(client)
 
@@ -164,7 +180,3 @@ def _listen(folder: Path, name: str) -> socket.socket:
         server.listen(BACKLOG)
         unfinished.pop_all()
     return server
-
-
-def _close(server: socket.socket, _ended: object) -> None:
-    server.close()

@@ -1,32 +1,37 @@
-"""Accepts the connections of one service address of containers, in the native thread where that can."""
+"""Accepts the connections of containers or the proxy to one service, in the native thread if it can."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import socket
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from swarmlet._native import NativeError
 from swarmlet.link.published_sockets import prepare
 from swarmlet.link.splice import Shortcut
-from swarmlet.workloads.containers.socket_helper import SocketHelper
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.forwarder import Forwarder, Serve
+
+if TYPE_CHECKING:
+    from swarmlet.workloads.containers.socket_helper import SocketHelper
 
 #: Sockets that the native thread gets when it has none left.
 _SUPPLY: Final = 4
 
 
 class ServiceListener:
-    """Owns a listening socket in the network of a ``helper``; ``serve`` decides a connection in Python."""
+    """Owns a listening socket: one in the network of a ``helper``, or a unix socket without one.
+
+    ``serve`` decides a connection in Python.
+    """
 
     def __init__(  # noqa: PLR0913, PLR0917 - the parts of one listener
         self,
         server: socket.socket,
         service: str,
         serve: Serve,
-        helper: SocketHelper,
+        helper: SocketHelper | None,
         forwarder: Forwarder,
         spawn: Spawn,
     ) -> None:
@@ -36,7 +41,8 @@ class ServiceListener:
         self._key = forwarder.splices.new_key()
         self._accepting: asyncio.Task[None] | None = None
         self._supplying: asyncio.Task[None] | None = None
-        prepare(server)
+        if helper is not None:
+            prepare(server)
 
     def follow(self, shortcut: Shortcut | None) -> None:
         """Let the native thread accept by a shortcut; without one, accept here."""
@@ -67,12 +73,17 @@ class ServiceListener:
 
     def _take(self, client: socket.socket, lacks_socket: bool) -> None:
         self._forwarder.admit(client, self._service, self._serve)
-        if lacks_socket and self._shortcut and (self._supplying is None or self._supplying.done()):
-            self._supplying = self._spawn(self._supply(self._shortcut.network))
+        if (
+            lacks_socket
+            and self._shortcut
+            and self._helper
+            and (self._supplying is None or self._supplying.done())
+        ):
+            self._supplying = self._spawn(self._supply(self._helper, self._shortcut.network))
 
-    async def _supply(self, network: int) -> None:
+    async def _supply(self, helper: SocketHelper, network: int) -> None:
         with contextlib.suppress(OSError, NativeError):  # the next connection asks again
             for _ in range(_SUPPLY):
-                with await self._helper.spare_socket() as spare:
+                with await helper.spare_socket() as spare:
                     spare.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     self._forwarder.splices.add_spare(network, spare)

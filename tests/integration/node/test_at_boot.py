@@ -21,7 +21,7 @@ from swarmlet import __version__
 from tests.fakes import https_proxy
 from tests.fakes.releases import Signer
 from tests.image import programs
-from tests.integration.harness import free_port
+from tests.integration.harness import eventually, free_port
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
 from tests.machines.roots import USER
@@ -149,6 +149,27 @@ def test_one_line_of_root_gives_a_node_that_stays(boot, cluster, debian):
     device.run("systemctl stop swarmlet")
     assert "swarmlet join --at-boot" in device.run("swarmlet status", check=False).text
     leaves_no_trace(device, "root")
+
+
+@pytest.mark.parametrize("debian", [12, 13])
+def test_a_process_that_sends_and_closes_at_once_loses_nothing_under_the_unit(
+    boot, cluster, tmp_path, debian
+):
+    """These kernels forget the user of a closed socket, and all workloads have the agent's user anyway."""
+    device = boot(roots.debian(debian), debian)
+    device.run("sh", stdin=cluster.line())
+    listening = 'IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ENV{SWARM_PORT}", Listen => 99)'
+    sink = f"$| = 1; $s = {listening}; print <$c> while $c = $s->accept"
+    address = "/dev/tcp/$(printenv SWARM_SERVICE_SINK | tr : /)"
+    source = f"for n in $(seq 50); do until echo got $n >{address}; do sleep 1; done; done"
+    workloads = {
+        "sink": {"command": ["perl", "-MIO::Socket::INET", "-e", sink]},
+        "source": {"command": ["bash", "-c", f"{source}; sleep 999"]},
+    }
+    cluster.ask("run", "--name", "stranger", "--", "/bin/sleep", "999")
+    (file := tmp_path / "post.json").write_text(json.dumps({"app": "post", "workloads": workloads}))
+    cluster.ask("deploy", str(file))
+    eventually(lambda: cluster.ask("logs", "sink").count("got") == 50, "all messages", 120)
 
 
 def test_a_user_without_sudo_gets_a_unit_that_lingers(boot, cluster):

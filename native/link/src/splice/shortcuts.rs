@@ -5,14 +5,16 @@
 //! Only a helper process can create sockets in the network of an app. So a socket whose connection has ended is used again.
 
 use std::collections::{HashMap, HashSet};
-use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
-use std::os::fd::OwnedFd;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 
-use mio::net::{TcpListener, TcpStream};
+use mio::net::TcpStream;
+use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
+use rustix::net::{acceptfrom_with, AddressFamily, SocketAddrAny, SocketFlags};
 
 use crate::carry::{Idle, Pool};
 use crate::socket_end::{dial, disconnect};
@@ -31,7 +33,7 @@ const MOST_PASSED: usize = 256;
 pub struct Shortcut {
     /// Names the network whose sockets reach the targets.
     pub network: u32,
-    /// The addresses that may connect.
+    /// The addresses that may connect by TCP. The folder of a unix socket decides who may connect to that.
     pub callers: HashSet<Ipv4Addr>,
     /// The replicas, which take turns.
     pub targets: Vec<Target>,
@@ -72,7 +74,7 @@ pub(super) enum Accepted {
 }
 
 struct Entry {
-    listener: TcpListener,
+    listener: OwnedFd,
     shortcut: Shortcut,
     turn: usize,
 }
@@ -108,9 +110,12 @@ impl Shortcuts {
         if let Some(entry) = self.entries.get_mut(&key) {
             entry.shortcut = shortcut;
         } else {
-            let mut listener = TcpListener::from_std(listener.into());
             let token = FIRST_TOKEN.checked_add(key as usize).ok_or(Errno::INVAL)?;
-            registry.register(&mut listener, Token(token), Interest::READABLE)?;
+            registry.register(
+                &mut SourceFd(&listener.as_raw_fd()),
+                Token(token),
+                Interest::READABLE,
+            )?;
             let turn = 0;
             self.entries.insert(
                 key,
@@ -126,10 +131,10 @@ impl Shortcuts {
     }
 
     pub fn remove(&mut self, registry: &Registry, key: u32) {
-        let Some(mut entry) = self.entries.remove(&key) else {
+        let Some(entry) = self.entries.remove(&key) else {
             return;
         };
-        let _: io::Result<()> = registry.deregister(&mut entry.listener);
+        let _: io::Result<()> = registry.deregister(&mut SourceFd(&entry.listener.as_raw_fd()));
         let network = entry.shortcut.network;
         if self
             .entries
@@ -161,14 +166,15 @@ impl Shortcuts {
         if self.passed.len() >= MOST_PASSED {
             return Accepted::Later;
         }
-        let (client, source) = match entry.listener.accept() {
-            Ok((client, source)) => (OwnedFd::from(client), source.ip()),
-            Err(cause) if cause.kind() == ErrorKind::WouldBlock => return Accepted::Nothing,
-            Err(cause) if cause.kind() == ErrorKind::ConnectionAborted => return Accepted::Other,
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let (client, source) = match acceptfrom_with(&entry.listener, flags) {
+            Ok(accepted) => accepted,
+            Err(Errno::AGAIN) => return Accepted::Nothing,
+            Err(Errno::CONNABORTED) => return Accepted::Other,
             Err(_) => return Accepted::Later,
         };
         let (network, mut lacks_socket) = (entry.shortcut.network, false);
-        let target = entry.target_for(source);
+        let target = source.and_then(|source| entry.target_for(source));
         if let Some(Target::Elsewhere(name)) = target {
             if let Some(stream) = self.pool.take(name) {
                 return Accepted::Stream(stream, client);
@@ -236,8 +242,11 @@ impl Shortcuts {
 }
 
 impl Entry {
-    fn target_for(&mut self, source: IpAddr) -> Option<&Target> {
-        if !matches!(source, IpAddr::V4(caller) if self.shortcut.callers.contains(&caller)) {
+    fn target_for(&mut self, source: SocketAddrAny) -> Option<&Target> {
+        let is_allowed = source.address_family() == AddressFamily::UNIX
+            || SocketAddrV4::try_from(source)
+                .is_ok_and(|one| self.shortcut.callers.contains(one.ip()));
+        if !is_allowed {
             return None;
         }
         self.turn = (self.turn + 1).checked_rem(self.shortcut.targets.len())?;

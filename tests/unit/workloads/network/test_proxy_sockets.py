@@ -9,13 +9,14 @@ from types import SimpleNamespace
 import pytest
 
 from swarmlet.model.network_spec import Proxy
+from swarmlet.workloads.network.forwarder import Forwarder
 from swarmlet.workloads.network.proxy_sockets import ProxySockets
 from tests.fakes.records import desired, spec
 
 
 async def granted(data_dir, name: str) -> ProxySockets:
     """Return the sockets of a new agent that has started a proxy."""
-    sockets = ProxySockets(str(data_dir), None, None, None, None)
+    sockets = ProxySockets(str(data_dir), None, Forwarder(None, None, None), None, None)
     await sockets.grant(SimpleNamespace(assignment=desired(name, spec=spec(proxy=Proxy())), uid=None))
     return sockets
 
