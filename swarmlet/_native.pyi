@@ -989,14 +989,19 @@ def connect_datagrams(stream: int, host: str, port: int) -> None:
 
 @final
 class Permit:
-    """Lets streams take further connections, until it is revoked or ``life_ms`` have passed."""
+    """Lets a stream take further connections without Python, for ten seconds unless it is revoked (ADR 48)."""
 
-    def __new__(cls, life_ms: int) -> Self: ...
+@final
+class Permits:
+    """Issues permits, and revokes all of them at once."""
+
+    def __new__(cls) -> Self: ...
+    def issue(self) -> Permit:
+        """Return a permit; call this together with the checks that it stands for."""
     def revoke(self) -> None:
-        """End the permit; open connections go on."""
-    @property
-    def holds(self) -> bool:
-        """Whether a stream may take another connection."""
+        """Make the next connections go through the checks again; open ones go on."""
+    def has_recent(self, age_ms: int) -> bool:
+        """Return whether a further connection to a replica is open, and younger than ``age_ms``."""
 
 @final
 class Splicer:

@@ -1,4 +1,4 @@
-//! `Permit`, and the argument that lets a stream carry further connections.
+//! `Permits`, and the argument that lets a stream carry further connections.
 
 use std::time::Duration;
 
@@ -12,21 +12,31 @@ pub(crate) struct Permit {
     pub(crate) inner: swarmlet_link::Permit,
 }
 
+/// Issues and revokes permits. Its methods only take a short lock, and so keep the GIL.
+#[pyclass(module = "swarmlet._native", frozen)]
+#[derive(Default)]
+struct Permits {
+    inner: swarmlet_link::Permits,
+}
+
 #[pymethods]
-impl Permit {
+impl Permits {
     #[new]
-    fn new(life_ms: u32) -> Self {
-        let inner = swarmlet_link::Permit::new(Duration::from_millis(life_ms.into()));
-        Self { inner }
+    fn new() -> Self {
+        Self::default()
+    }
+
+    fn issue(&self) -> Permit {
+        let inner = self.inner.issue();
+        Permit { inner }
     }
 
     fn revoke(&self) {
         self.inner.revoke();
     }
 
-    #[getter]
-    fn holds(&self) -> bool {
-        self.inner.holds()
+    fn has_recent(&self, age_ms: u64) -> bool {
+        self.inner.has_recent(Duration::from_millis(age_ms))
     }
 }
 
@@ -45,7 +55,8 @@ impl From<Reuse<'_>> for swarmlet_link::Reuse {
     }
 }
 
-/// Registers the class.
+/// Registers the classes.
 pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add_class::<Permits>()?;
     module.add_class::<Permit>()
 }

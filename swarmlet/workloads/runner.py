@@ -236,7 +236,7 @@ class Runner:
             dial = self.dial and partial(self.dial, activity.assignment)
             permit = activity.connections.permits.issue() if target.reusable else None
             with (
-                activity.connections.counted(is_reusable=target.reusable),
+                activity.connections.counted(),
                 await stream_router.connection_to(activity.run, target, activity.spec, dial) as made,
             ):
                 yield StreamDescriptors(

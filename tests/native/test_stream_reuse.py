@@ -32,7 +32,8 @@ class Way:
         self.own, self.both, self.splicer = stack.enter_context, both, _native.Splicer()
         self.listener, self.replica = self.own(listen_tcp(HERE, 0)), self.own(listen_tcp(HERE, 0))
         self.splicer.set_shortcut(1, self.listener.fileno(), 1, [HERE], ["db"])
-        self.permits = {"node": _native.Permit(600_000), "coordinator": _native.Permit(600_000)}
+        self.issuers = {"node": _native.Permits(), "coordinator": _native.Permits()}
+        self.permits = {name: issuer.issue() for name, issuer in self.issuers.items()}
         first, second = (both.member(lease_ms=60_000) for _ in range(2))
         self.near = both.client, first[0]
         self.far = (both.client, second[0]) if is_relayed else (both.server, first[1])
@@ -154,15 +155,20 @@ def test_a_stranger_gets_no_idle_stream(way: Way) -> None:
 def test_a_revoked_permit_lets_only_the_open_connection_go_on(way: Way, issuer: str) -> None:
     talk(*way.open())
     ends = way.again()
-    way.permits[issuer].revoke()
+    way.issuers[issuer].revoke()
     talk(*ends)
     assert way.gives_python_the_next_caller()
     assert (way.ended(way.near), way.ended(way.far)) == (0, 0)
     assert not select.select([way.replica], [], [], 0)[0]
 
 
-def test_a_permit_ends_by_itself() -> None:
-    assert not _native.Permit(0).holds
+def test_a_replica_that_stops_learns_of_recent_connections_but_not_of_idle_streams(way: Way) -> None:
+    talk(*way.open())
+    ends, permits = way.again(), way.issuers["node"]
+    assert (permits.has_recent(60_000), permits.has_recent(0)) == (True, False)
+    talk(*ends)
+    eventually(lambda: not permits.has_recent(60_000), "the end of the connection")
+    talk(*way.again())
 
 
 def test_a_caller_that_the_replica_refuses_goes_to_python_unread(way: Way) -> None:

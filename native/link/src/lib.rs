@@ -30,7 +30,7 @@ mod timers;
 pub mod tls;
 pub mod verify;
 
-pub use carry::{Carriage, Permit, Pool, Relayed, Reuse};
+pub use carry::{Carriage, Permit, Permits, Pool, Relayed, Reuse};
 pub use engine::{Engine, EngineError, Outbound};
 pub use event::{Event, Peer, Socket, Taken};
 pub use gossip::{Gossiper, MemberView};

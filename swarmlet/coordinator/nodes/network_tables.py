@@ -8,12 +8,12 @@ from typing import Final
 
 import msgspec
 
+from swarmlet._native import Permits
 from swarmlet.coordinator.nodes.connections import Handler, Peer
 from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
-from swarmlet.link.permits import Permits
 from swarmlet.model.features import NETWORK
 
 #: The bytes of a message with several rows: a frame holds 16,384 values, and a port may take one byte.

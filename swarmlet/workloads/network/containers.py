@@ -24,10 +24,9 @@ from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses, Parts
 from swarmlet.workloads.network.container_view import VISITED, ContainerView
 from swarmlet.workloads.network.table import is_own
-from swarmlet.workloads.streams.open_connections import RECENT_S
+from swarmlet.workloads.streams.open_connections import RECENT_S, while_open
 from swarmlet.workloads.streams.stream_router import connected
 
-_DRAIN_LOOK_S: Final = 0.02
 _BRIDGED: Final = "the agent's own container needs  --network host"
 _EARLY: Final = (
     "the container started before service names were set up; to fix that, run  stratoswarm restart"
@@ -147,10 +146,8 @@ class ContainerAddresses:
             if application.replicas.pop(assignment_id, None):
                 application.follow_replicas()
         addresses = [*filter(None, (self._views[run].addresses or {}).values())]
-        for _ in range(int(min(most_s, RECENT_S) / _DRAIN_LOOK_S)):
-            if not any(self._parts.forwarder.splices.has_recent(one, RECENT_S) for one in addresses):
-                break
-            await asyncio.sleep(_DRAIN_LOOK_S)
+        splices = self._parts.forwarder.splices
+        await while_open(lambda: any(splices.has_recent(one, RECENT_S) for one in addresses), most_s)
 
     def view(self, run: Run) -> ContainerView:
         """Return the view of a container, which closes with it."""

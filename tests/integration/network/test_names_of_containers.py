@@ -80,7 +80,7 @@ def test_further_connections_to_another_node_reuse_streams_and_take_turns(cluste
         return int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status, re.MULTILINE)[1])
 
     keys = service(cluster, "pair", "right")
-    keys["pair"]["command"][-1] = SERVER.format(name="$$SWARM_REPLICA", port=80)
+    keys["pair"]["command"][-1] = SERVER.format(name="$$SWARM_INDEX", port=80)
     keys["pair"]["deploy"]["replicas"] = 2
     cluster.deploy(shop(cluster, **keys))
     for replica in range(2):

@@ -31,7 +31,7 @@ use crate::shared::Shared;
 use credit::Grants;
 pub(crate) use inbox::Inbox;
 use load::Load;
-pub use permit::Permit;
+pub use permit::{Permit, Permits};
 pub use pool::Pool;
 pub(crate) use pool::{Caller, Idle};
 pub(crate) use porter::{Porter, FIRST_TOKEN};

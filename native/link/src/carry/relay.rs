@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 use rustix::io::Errno;
 use swarmlet_core::frame::Kind;
@@ -156,7 +157,7 @@ impl Relay {
         match (signal, is_from_caller) {
             (Signal::Offer, false) => self.is_offered = true,
             _ if !self.is_offered => return false,
-            (Signal::Next, true) if !permit.holds() => {
+            (Signal::Next, true) if !permit.holds(Instant::now()) => {
                 self.caller.push(Item::Signal(Signal::Last));
                 self.replica.push(Item::Signal(Signal::Last));
                 return true;

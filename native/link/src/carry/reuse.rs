@@ -14,7 +14,7 @@ use socket2::SockRef;
 use swarmlet_core::frame::Kind;
 
 use super::load::Load;
-use super::permit::Permit;
+use super::permit::{Admission, Permit};
 use super::pool::{Caller, Idle, Pool};
 use super::stream::{Input, Signal, Stream, Totals, Turn, Wait};
 use crate::socket_end::{dial, disconnect};
@@ -166,6 +166,8 @@ enum ReplicaPhase {
 pub(super) struct ReplicaEnd {
     load: Load,
     permit: Permit,
+    /// That of the current connection; Python counts the first one.
+    admission: Option<Admission>,
     socket: Arc<File>,
     address: SocketAddr,
     phase: ReplicaPhase,
@@ -178,6 +180,7 @@ impl ReplicaEnd {
         Self {
             load,
             permit,
+            admission: None,
             socket,
             address,
             phase: ReplicaPhase::New,
@@ -192,15 +195,22 @@ impl ReplicaEnd {
         match self.phase {
             ReplicaPhase::New | ReplicaPhase::Ending => ReplicaPhase::Ending,
             ReplicaPhase::Dialing(end) => self.dialing(end),
-            _ if !self.permit.holds() => self.refuse(),
+            _ if !self.permit.holds(now) => self.refuse(),
             _ if std::mem::take(&mut self.is_asked) => {
-                if disconnect(&self.socket) && dial(&self.socket, self.address) {
+                self.admission = self.permit.admit(now);
+                if self.admission.is_some()
+                    && disconnect(&self.socket)
+                    && dial(&self.socket, self.address)
+                {
                     self.dialing(now + ACCEPT_TIME)
                 } else {
                     self.refuse()
                 }
             }
-            ReplicaPhase::Busy => ReplicaPhase::Idle(now + 2 * IDLE_TIME),
+            ReplicaPhase::Busy => {
+                self.admission = None;
+                ReplicaPhase::Idle(now + 2 * IDLE_TIME)
+            }
             ReplicaPhase::Idle(end) if now < end => self.phase,
             ReplicaPhase::Idle(_) => self.refuse(),
         }
