@@ -5,7 +5,7 @@ type FieldEvent = Event & { target: HTMLInputElement };
 
 type Me = { name: string; role: string; exec: boolean; scope?: string };
 type Cluster = { name: string; version: string; local_nodes?: string[] };
-type Cause = { kind?: string };
+type Cause = { kind?: string; code?: string };
 type Problem = { kind: string; note?: string; nodes: object[]; workloads: { workload_id: string; name: string }[] };
 type WorkEvent = { sequence: number; at_ms: number; what: string };
 

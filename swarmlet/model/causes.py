@@ -24,6 +24,7 @@ class CauseKind(enum.StrEnum):
     INTERRUPTED = "interrupted"  # its node ended the run: a boot, the engine, a replaced device
     OVER_LIMIT = "over-limit"  # it took longer, or wrote more, than it may
     ERROR = "error"  # it could not start; ``code`` and ``fields`` are those of the error
+    NO_IMAGE = "no-image"  # the image of a new version could not be pulled before the update
     CHECK_PENDING = "check-pending"  # the health check of its image has not passed yet
     CHECK_FAILED = "check-failed"  # its health check has used up its retries
     STEP_RUNS = "step-runs"

@@ -97,7 +97,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
             f"the backup of {names} is not restored:"
             " those volumes start empty, unless a node still has their data"
         )
-    on_nodes = _announce(target, plan, choice, sizes)
+    on_nodes = _announce(target, plan, choice, sizes, "would restore" if options.dry_run else "restoring")
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
     if not options.dry_run:
@@ -145,14 +145,14 @@ async def _planned(
 
 
 def _announce(
-    target: Target, plan: RestorePlan, choice: Choice, sizes: Mapping[str, int]
+    target: Target, plan: RestorePlan, choice: Choice, sizes: Mapping[str, int], verb: str
 ) -> dict[str, dict[str, str]]:
     """Say what goes where, and return the trees for each node."""
     on_nodes = defaultdict[str, dict[str, str]](dict)
     for tree, name in choice.trees.items():
         if node := plan.nodes.get(name):
             on_nodes[node][tree] = name
-            target.say(f"restoring {short_name(name)} ({amount(sizes[tree])}) to {node}")
+            target.say(f"{verb} {short_name(name)} ({amount(sizes[tree])}) to {node}")
         else:
             missing = name.split("/")[2].removeprefix("on-")
             target.warn(f"{short_name(name)} is skipped: this cluster has no node {missing}")

@@ -141,3 +141,26 @@ def test_a_problem_of_several_services_links_to_a_page_in_place_of_a_command(wor
     expect(row).not_to_contain_text("stratoswarm why", timeout=90_000)
     row.get_by_role("link", name="Why").click()
     expect(page.get_by_role("heading", name="Why it is pending")).to_be_visible()
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"update": {"phase": "rolling", "obstacle": "trouble", "why": "no answer"}},
+        {"version": 1, "update": {"phase": "settled", "failed": 2, "cause": {"kind": "no-image"}}},
+        {"state": "pending", "assignments": [{"version": 2, "cause": {"kind": "error", "code": "SWL-502"}}]},
+    ],
+)
+def test_a_pull_that_fails_is_not_shown_as_done(tab: Tab, fields: dict) -> None:
+    script = (
+        "async one => { const m = await import('./steps.js'); return m.STEPS[m.progressOf(2, one, 0).step] }"
+    )
+    assert (
+        tab.open("").evaluate(script, {"version": 2, "state": "running", "assignments": []} | fields)
+        == "Pull"
+    )
+
+
+def test_a_double_click_leaves_a_question_open(tab: Tab) -> None:
+    tab.open("apps/diary").get_by_role("button", name="Remove", exact=True).dblclick()
+    expect(tab.page.get_by_role("button", name="Remove diary")).to_be_visible()

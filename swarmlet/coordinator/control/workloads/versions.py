@@ -48,7 +48,7 @@ async def listing(context: Context, ref: str) -> VersionList:
                 failed_ms=failed_ms,
             )
         )
-        before = before if failed_ms else spec
+        before = before if failed_ms or failure else spec  # one that was held up has no time
     return VersionList(items=tuple(reversed(views)))
 
 

@@ -127,7 +127,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
   };
   /** @param {FieldEvent} event */
   const choose = ({ target: { value } }) => { setCustom(!value); if (value) setSchedule(value); };
-  return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy ? "running" : "ailing"} words=${policy ? "on" : "off"} /></div>
+  return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy && !isStopped ? "running" : "ailing"} words=${!policy ? "off" : isStopped ? "paused" : "on"} /></div>
       <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button></div>
     <form class="panel" aria-label="Backup schedule" onSubmit=${submit}>
       <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}. Older ones are deleted after a scheduled backup.`
@@ -140,7 +140,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
           ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
         <label>Backups to keep <input name="keep" type="number" min="1" max="1000" required defaultValue=${policy?.keep || 7} /></label>
         <button class="primary" disabled=${isStopped}>Save schedule</button>
-        ${isStopped && html`<span class="quiet">The schedule can be changed after ${app.name} is started.</span>`}
+        ${isStopped && html`<span class="quiet">While ${app.name} is stopped, no scheduled backup runs and the schedule cannot be changed.</span>`}
         ${policy && !isStopped && html`<button type="button" onClick=${() => change({ backup: null }, "remove the schedule from x-backup in your file")}>Turn off</button>`}</div>
       ${homes.has(place.node) && html`<p class="warn">${place.node} also has this app's data. If that node is lost, so are these backups.</p>`}</form>`;
 }

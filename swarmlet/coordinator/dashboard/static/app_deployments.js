@@ -66,8 +66,8 @@ function resultOf(parts, isCurrent) {
   if (parts.some(({ version }) => version.failure)) return html`<${State} of="failed" />`;
   const current = parts.filter(({ version }) => version.is_current);
   if (current.some(({ workload }) => workload.update && workload.update.phase !== "settled")) return html`<${State} of="updating" words="in progress" />`;
-  const runs = isCurrent || current.length === parts.length;
-  return html`<${State} of=${runs ? "updating" : "idle"} words=${runs ? "current" : "replaced"} isPlain />`;
+  const words = isCurrent ? "current" : current.length === parts.length ? "still in use" : "replaced";
+  return html`<${State} of=${isCurrent ? "updating" : "idle"} words=${words} isPlain />`;
 }
 
 /** @param {{ app: App }} props */

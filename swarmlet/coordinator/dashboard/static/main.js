@@ -157,3 +157,6 @@ const refused = await begin();
 connect();
 document.getElementById("unloaded").remove();
 render(html`<${App} />`, document.body);
+
+// The second click of a double click would close what the first one has opened.
+addEventListener("click", (event) => { if (event.detail > 1 && event.target.closest("button[aria-expanded]")) event.stopPropagation(); }, true);

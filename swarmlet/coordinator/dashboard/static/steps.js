@@ -4,6 +4,8 @@ import { modeOf } from "./work.js";
 
 export const STEPS = ["Pull", "Start", "Health"];
 const [PULL, START, HEALTH, ALL] = [0, 1, 2, 3];
+/** @param {{ cause?: Cause }} failed */
+const lacksImage = ({ cause }) => cause?.kind === "no-image" || cause?.code === "SWL-502";
 
 /**
  * @typedef {object} Progress
@@ -18,11 +20,11 @@ function ofOtherVersion(version, one) {
   const { update } = one;
   if (update?.failed === version && (one.version !== version || update.phase === "paused")) {
     const kind = update.cause?.kind || "";
-    const step = ["check-failed", "check-pending", "not-listening"].includes(kind) ? HEALTH : START;
+    const step = ["check-failed", "check-pending", "not-listening"].includes(kind) ? HEALTH : lacksImage(update) ? PULL : START;
     const then = one.version === version ? "The update is paused."
       : `${update.phase === "settled" ? "Rolled" : "Rolling"} back to version ${one.version}.`;
     // The logs of a service say nothing about the failure of another one.
-    return { step, result: "failed", text: `${update.reason}. ${then}`, logs: kind === "blocked" ? undefined : "previous" };
+    return { step, result: "failed", text: `${update.reason}. ${then}`, logs: kind === "blocked" || step === PULL ? undefined : "previous" };
   }
   if (update?.opens_ms) return { step: PULL, result: "waiting", text: `This version ${update.reason}` };
   return one.version === version ? undefined : { step: ALL, result: "replaced", text: `Replaced by version ${one.version}` };
@@ -34,13 +36,15 @@ function ofTrouble(one, replicas) {
   const isRunning = replicas.some((replica) => replica.state === "running");
   if (["stopping", "stopped"].includes(one.state)) return { step: START, result: "failed", text: "The service was stopped" };
   if (one.down) return { step: START, result: "failed", text: one.reason };
+  const unpulled = replicas.find(lacksImage);
+  if (unpulled) return { step: PULL, result: one.state === "failed" ? "failed" : "waiting", text: unpulled.reason };
   if (one.state === "failed" || (one.condition && !isUpdating)) {
     return { step: isRunning && one.condition !== "restarting" ? HEALTH : START, result: "failed", text: one.reason || one.condition, logs: "current" };
   }
-  if (one.state === "pending" && one.reason) return { step: START, result: one.held ? "busy" : "waiting", text: one.reason };
+  if (one.state === "pending" && one.reason) return { step: one.held || replicas.length ? START : PULL, result: one.held ? "busy" : "waiting", text: one.reason };
   if (!isUpdating || !(one.update?.obstacle || one.update?.phase === "paused")) return undefined;
   const isPulling = one.update.obstacle === "image";
-  return { step: isPulling ? PULL : START, result: isPulling ? "busy" : "waiting", text: one.update.why || "The update is paused" };
+  return { step: isPulling || !replicas.length ? PULL : START, result: isPulling ? "busy" : "waiting", text: one.update.why || "The update is paused" };
 }
 
 /**

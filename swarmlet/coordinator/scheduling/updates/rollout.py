@@ -34,7 +34,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
     is_drained,
 )
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
-from swarmlet.model.causes import Why
+from swarmlet.model.causes import Cause, CauseKind, Why
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -296,7 +296,8 @@ class _Exchange:
                 continue
             successor = self._successor(copy)
             if successor.fails:
-                return _failed(self._workload, Why(f"{copy.name}: {successor.reason}"), self._observed.now_ms)
+                why = Why(f"{copy.name}: {successor.reason}", Cause(CauseKind.NO_IMAGE))
+                return _failed(self._workload, why, self._observed.now_ms)
             if successor.retires and self._steady and self._workload.rollout.phase is not Phase.CANARY:
                 retired.append(copy)
                 continue

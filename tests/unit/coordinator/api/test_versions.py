@@ -7,6 +7,7 @@ from functools import partial
 from typing import get_args
 
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import changed_fields
 from swarmlet.coordinator.mesh import work_events
@@ -15,6 +16,7 @@ from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.audit import FREQUENT
 from swarmlet.coordinator.store.commands import AnyCommand, Prune, RemovePrincipal
 from swarmlet.coordinator.store.pasted_files import pasted
+from swarmlet.coordinator.store.work_commands import Steer, SteerWorkload
 from swarmlet.coordinator.views import sentences
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
@@ -57,6 +59,17 @@ async def test_an_earlier_version_comes_back_whole_with_todays_replicas(tmp_path
         cluster = client.parts.cluster
         assert cluster.whole_spec(workload_id).env == {"WORD": "first-secret"}
         assert cluster.workloads[workload_id].wanted == 3
+
+
+async def test_changes_are_not_listed_against_a_version_that_was_held_up_and_never_ran(tmp_path) -> None:
+    async with api(tmp_path, planning=False) as client:
+        await deploy(client, env={"WORD": "first"})
+        workload_id = await deploy(client, env={"WORD": "first", "TYPO": "1"})
+        rollout = client.parts.cluster.workloads[workload_id].rollout
+        held = replace(rollout, revision=rollout.revision + 1, why="the image cannot be pulled")
+        await client.parts.apply(SteerWorkload, steer=Steer(workload_id, 2, held))
+        await deploy(client, env={"WORD": "third"})
+        assert [one["changes"] for one in await versions(client)] == [["env WORD"], ["env TYPO"], None]
 
 
 ROLLBACKS = [("rollback", {"version": 1}), ("update", {"action": "revert"})]
