@@ -134,6 +134,7 @@ class Agent:
         self._broken: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._ready = False
         self._joined = False
+        self._is_writable = False
         self._notes = list(self._options.notes)
 
     async def run(self) -> int:
@@ -157,9 +158,12 @@ class Agent:
             token = await self._or_stopped(detached(self._new_token))
             if token is None and (self._options.ask is None or self._signals.stopped.is_set()):
                 return self._no_token()
-        device = await read_device(self._config, self._clock)
+        # The container engine takes longer to answer than all these checks.
+        device, (shortcomings, self._is_writable) = await asyncio.gather(
+            read_device(self._config, self._clock), asyncio.to_thread(self._check_machine)
+        )
         self._steps.step(st.HARDWARE, "hardware", step_texts.hardware(device.profile))
-        for note in await asyncio.to_thread(startup.shortcomings, self._config):
+        for note in shortcomings:
             self._note(note)
         if device.engine.warning:
             self._steps.warn(device.engine.warning)
@@ -207,6 +211,15 @@ class Agent:
             # The key may be left from a join that was interrupted after its identity was saved.
             self._vault.forget_joining()
         return credentials
+
+    def _check_machine(self) -> tuple[tuple[str, ...], bool]:
+        """Return the machine's shortcomings, and whether a new device has written to its data directory."""
+        shortcomings = startup.shortcomings(self._config)
+        if not self._joined:
+            with contextlib.suppress(SwarmletError):  # the join checks again, and reports the error
+                datadir.check_writable(self._config.data_dir)
+                return shortcomings, True
+        return shortcomings, False
 
     def _new_token(self) -> _native.Token | None:
         """Return the token that was given, else that of an ephemeral node whose new join failed before."""
@@ -257,7 +270,8 @@ class Agent:
             token = await self._or_stopped(approved(device, dialer, self._options.ask, self._steps))
         if token is None:
             return None
-        newcomer = Newcomer(device, dialer, self._vault, token, self._options.timeout_s, paired)
+        is_checked = self._is_writable and not paired  # an approval may take long
+        newcomer = Newcomer(device, dialer, self._vault, token, self._options.timeout_s, paired, is_checked)
         credentials = await self._or_stopped(become_member(newcomer, self._steps))
         self._joined = credentials is not None
         return credentials

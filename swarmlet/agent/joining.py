@@ -87,6 +87,8 @@ class Newcomer(NamedTuple):
     token: Token
     timeout_s: float | None = None
     paired: bool = False
+    #: Whether the data directory was found writable a moment ago.
+    is_checked: bool = False
 
 
 async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
@@ -105,7 +107,8 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
     # Check this before the token is used.
     if config.bind_interface is not None:
         require_addresses(config.bind_interface)
-    await asyncio.to_thread(datadir.check_writable, config.data_dir)
+    if not newcomer.is_checked:
+        await asyncio.to_thread(datadir.check_writable, config.data_dir)
     plan = Plan(
         names=names,
         name=device.profile.node_id,

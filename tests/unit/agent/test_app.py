@@ -283,6 +283,19 @@ def test_an_unwritable_directory_is_found_before_the_token_is_spent(tmp_path):
     assert guests == []
 
 
+def test_a_full_disk_is_found_before_the_token_is_spent(tmp_path, monkeypatch):
+    def full(path):
+        raise error("SWL-302", path=path)
+
+    async def work(coordinator):
+        with pytest.raises(SwarmletError) as caught:
+            await run_agent(make_config(tmp_path), lambda: coordinator.token(tmp_path), options=ONCE)
+        return caught.value.code, coordinator.guests
+
+    monkeypatch.setattr(datadir, "check_writable", full)
+    assert scenario(work) == ("SWL-302", [])
+
+
 def test_a_chosen_port_that_is_taken_is_found_before_the_token_is_spent(tmp_path):
     async def work(coordinator):
         with socket.socket() as one:
