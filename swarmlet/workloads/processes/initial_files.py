@@ -21,6 +21,10 @@ from swarmlet.workloads.archives import READ_BYTES, Member, members, refused
 _PATH_FAULTS: Final = frozenset({
     errno.ENAMETOOLONG, errno.ENOTDIR, errno.EISDIR, errno.EEXIST, errno.EINVAL, errno.EPERM,
 })  # fmt: skip
+#: Errors of a file system that does not support sendfile(2), or the advice.
+_NO_SENDFILE: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP})
+#: Bytes that are copied before the disk is asked to write them.
+COPIED_BYTES: Final = 4 * 1024 * 1024
 
 
 def unpack(archive: Path, file: File, folder: Path, give: Callable[[Path], None]) -> dict[Path, str]:
@@ -145,6 +149,21 @@ def _copy(content: Path, file: File, directory: Path, give: Callable[[Path], Non
     target = directory / file.path
     make_folders(directory, os.path.dirname(file.path), give)  # noqa: PTH120 - a text
     target.unlink(missing_ok=True)
-    shutil.copyfile(content, target)
+    try:
+        _copy_while_writing(content, target)
+    except OSError as failure:
+        if failure.errno not in _NO_SENDFILE:
+            raise
+        shutil.copyfile(content, target)
     target.chmod(0o755 if file.executable else 0o644)
     give(target)
+
+
+def _copy_while_writing(content: Path, target: Path) -> None:
+    """Copy a file, and have the disk write each part during the next one: the sync at the end is short."""
+    with content.open("rb") as source, target.open("xb") as copy:
+        offset = 0
+        while count := os.sendfile(copy.fileno(), source.fileno(), offset, COPIED_BYTES):
+            if count == COPIED_BYTES:  # the kernel begins to write these pages, and so cannot drop them
+                os.posix_fadvise(copy.fileno(), offset, count, os.POSIX_FADV_DONTNEED)
+            offset += count

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import errno
 import gzip
 import io
+import os
 import tarfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -15,7 +17,7 @@ from hypothesis import strategies as st
 
 from swarmlet.errors import SwarmletError
 from swarmlet.model.spec import File
-from swarmlet.workloads.processes.initial_files import place
+from swarmlet.workloads.processes.initial_files import COPIED_BYTES, place
 from swarmlet.workloads.processes.workdirs import WorkDirs
 
 Entry = tuple[str, bytes, str]
@@ -70,6 +72,19 @@ def test_an_archive_is_unpacked_plain_and_by_gzip(placed: Callable[..., Path], t
     assert (directory / "app" / "v1" / "bin" / "run").stat().st_mode & 0o7777 == 0o755
     directory.rename(tmp_path / "first")
     assert (placed(gzip.compress(data)) / "now").read_text() == "go"
+
+
+@pytest.mark.parametrize("lacking", ["", "sendfile", "posix_fadvise"])
+def test_a_file_of_several_parts_is_copied_whole_on_any_file_system(
+    placed: Callable[..., Path], monkeypatch: pytest.MonkeyPatch, lacking: str
+) -> None:
+    def refuse(*_arguments: object) -> None:
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    if lacking:
+        monkeypatch.setattr(os, lacking, refuse)
+    content = os.urandom(COPIED_BYTES + 3).hex()
+    assert (placed(archive(), large=content) / "large").read_text() == content
 
 
 def test_a_single_file_takes_the_place_of_an_archives(placed: Callable[..., Path]) -> None:
