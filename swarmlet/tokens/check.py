@@ -20,6 +20,8 @@ from swarmlet.tokens.durations import instant
 
 #: Seconds past its expiry for which a token is still accepted (T6).
 LEEWAY_S: Final = 60
+#: Peer addresses that stay parsed: a join needs its address several times, and a thousand joins may wait.
+_ADDRESSES: Final = 1024
 
 if TYPE_CHECKING:
     import ipaddress
@@ -135,6 +137,7 @@ def class_within(allowed: Sequence[str], device_class: str) -> str | None:
 
 
 @functools.lru_cache(maxsize=512)  # a coordinator calls this five times for each connection
+@functools.lru_cache(_ADDRESSES)
 def peer_ip(seen: str) -> _Ip | None:
     """Return the IP address in a peer address, IPv4 for a v4-mapped one; ``None`` when there is none."""
     # Importing this costs milliseconds, and most runs of a node check no address.

@@ -40,7 +40,7 @@ BUDGETS = {
     "a task, on the coordinator": Counts(calls=5_700, system_calls=220, syncs=6),
     "a task of a batch, on the coordinator": Counts(calls=4_500, system_calls=120, syncs=3.5, modules=1),
     "a join, on its device": Counts(calls=270_000, system_calls=8_500, files=8, syncs=7, modules=420),
-    "a join, on the coordinator": Counts(calls=2_300, system_calls=200, syncs=2),
+    "a join, on the coordinator": Counts(calls=2_100, system_calls=190, syncs=2),
     "a heartbeat, on the coordinator": Counts(calls=3, system_calls=6),
     "a connection, on its node": Counts(calls=400, system_calls=55),
     "a connection, on the coordinator": Counts(calls=570, system_calls=60),

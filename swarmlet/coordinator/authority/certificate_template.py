@@ -7,6 +7,7 @@ length, two certificates differ only in the bytes of these fields.
 from __future__ import annotations
 
 import datetime as dt
+import functools
 from collections.abc import Mapping
 from itertools import pairwise
 from typing import Final, NamedTuple
@@ -112,4 +113,9 @@ def _der(tag: int, content: bytes) -> bytes:
 
 def _date(unix_ms: int) -> bytes:
     form = "%y%m%d%H%M%SZ" if unix_ms < _LONG_DATES_MS else "%Y%m%d%H%M%SZ"
-    return dt.datetime.fromtimestamp(unix_ms // 1000, dt.UTC).strftime(form).encode()
+    return _formatted(unix_ms // 1000, form)
+
+
+@functools.lru_cache(maxsize=4)  # the certificates of one second have the same dates
+def _formatted(unix_s: int, form: str) -> bytes:
+    return dt.datetime.fromtimestamp(unix_s, dt.UTC).strftime(form).encode()

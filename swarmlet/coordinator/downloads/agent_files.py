@@ -77,8 +77,13 @@ def _signing_keys(directory: Path, _unchanged: _Stamps) -> tuple[str, ...]:
 
 
 def _stamps(directory: Path) -> _Stamps:
+    return tuple(map(_stamp, _paths(directory))) if _stamp(directory) else ()
+
+
+@functools.lru_cache(maxsize=1)
+def _paths(directory: Path) -> tuple[Path, ...]:
     names = (f"swarmlet-{name}{suffix}" for name in PROCESSORS for suffix in ("", SIGNATURE_SUFFIX))
-    return tuple(_stamp(directory / name) for name in names)
+    return tuple(directory / name for name in names)
 
 
 def _stamp(path: Path) -> tuple[int, int, int] | None:

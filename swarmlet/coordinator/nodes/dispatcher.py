@@ -82,6 +82,8 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
     kept.sort(key=lambda record: (-record.state_since_ms, record.assignment_id))
     live = sorted(cluster.live_on(node_uid), key=lambda record: record.assignment_id)
     records = [*live, *kept[:KEPT_MOST]]
+    if not records:
+        return Wanted(cluster.generations.get(node_uid, 0), {}, {}.keys(), {})
     made_of, reused = ({}, {}) if before is None else (before.made_of, before.assignments)
     application = cache(partial(Dependencies, cluster))
     assignments = {

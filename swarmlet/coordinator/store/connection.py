@@ -146,6 +146,15 @@ def open_writer(path: Path) -> sqlite3.Connection:
         return db
 
 
+def keep_savepoints_in_memory(db: sqlite3.Connection) -> None:
+    """Have a connection keep the pages that undo one command in memory; a recovery never reads them.
+
+    By default SQLite writes them to a temporary file once a command has changed 64 KB, and does so for all
+    further commands of the transaction. Do not ``VACUUM`` afterwards: its copy would be in memory too.
+    """
+    db.execute("PRAGMA temp_store = MEMORY")
+
+
 def open_reader(path: Path) -> sqlite3.Connection:
     """Open ``path`` for reading only; a statement sees every commit that was acknowledged before it began."""
     with translated(path):

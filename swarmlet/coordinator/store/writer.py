@@ -3,6 +3,8 @@
 Group commit: commands that arrive during a sync of the disk share the next sync. So a thousand joins cost a
 few hundred syncs, and a single command does not wait for others. Each command has its own savepoint, so that
 a refused one changes nothing and does not affect others. A result is returned only after its commit (N1).
+While many devices join, the writer rests between transactions: each of its statements takes the interpreter
+lock from the event loop, and fewer transactions write fewer pages.
 
 On a full disk only urgent commands are applied, with space from the reserve (``reserve.py``).
 """
@@ -18,13 +20,19 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.store.commands import AnyCommand
-from swarmlet.coordinator.store.connection import full, is_full, translate
+from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand, NodeTransition
+from swarmlet.coordinator.store.connection import full, is_full, keep_savepoints_in_memory, translate
 from swarmlet.coordinator.store.reserve import Reserve
 from swarmlet.errors import Code, SwarmletError, error
 
 #: Most commands in one transaction, which limits the wait of the first one.
 MAX_BATCH: Final = 128
+
+#: After a transaction that admitted so many devices, further joins collect for at most so many seconds.
+RUSH: Final = 3
+COLLECT_S: Final = 0.02
+#: The commands of a join. Any other command ends that wait.
+_OF_JOINS: Final = (AdmitNode, NodeTransition)
 
 #: Seconds between two checks of a full disk while no command waits.
 LOOK_FOR_ROOM_S: Final = 5.0
@@ -62,12 +70,15 @@ class Writer:
 
     def __init__(self, db: sqlite3.Connection, path: Path, clock: Clock, reserve: Reserve) -> None:
         self._db = db
+        keep_savepoints_in_memory(db)
         self._reserve = reserve
         self._path = path
         self._clock = clock
         self._queue: collections.deque[QueuedWork] = collections.deque()
         self._wake = threading.Condition()
         self._stopping = False
+        #: Set when the queue has work that must not wait for further joins.
+        self._is_due = threading.Event()
         self._stats = new_stats()
         self._thread = threading.Thread(target=self._run, name="store-writer", daemon=True)
         self._thread.start()
@@ -78,6 +89,8 @@ class Writer:
             if self._stopping:
                 raise error(Code.INTERNAL, detail="the cluster database is closed")
             self._queue.append(waiting)
+            if len(self._queue) >= MAX_BATCH or not isinstance(waiting.command, _OF_JOINS):
+                self._is_due.set()
             self._wake.notify()
 
     def stats(self) -> dict[str, int]:
@@ -93,6 +106,7 @@ class Writer:
         """Apply the queued commands, end the thread and close the connection; blocks, idempotent."""
         with self._wake:
             self._stopping = True
+            self._is_due.set()
             self._wake.notify()
         self._thread.join()
 
@@ -101,6 +115,8 @@ class Writer:
             batch = self._next_batch()
             if batch:
                 answer(batch, self._run_batch(batch))
+                if sum(isinstance(waiting.command, AdmitNode) for waiting in batch) >= RUSH:
+                    self._is_due.wait(COLLECT_S)
             elif self._stopping:
                 break
             else:
@@ -113,6 +129,8 @@ class Writer:
         patience = None if self._reserve.whole else LOOK_FOR_ROOM_S
         with self._wake:
             self._wake.wait_for(lambda: self._queue or self._stopping, patience)
+            if len(self._queue) <= MAX_BATCH and not self._stopping:
+                self._is_due.clear()
             return [self._queue.popleft() for _ in range(min(len(self._queue), MAX_BATCH))]
 
     def _run_batch(self, batch: list[QueuedWork]) -> list[Outcome]:

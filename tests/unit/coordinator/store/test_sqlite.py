@@ -141,6 +141,39 @@ async def test_commands_that_wait_together_share_a_commit(tmp_path: Path) -> Non
         assert after["largest_batch"] <= writer.MAX_BATCH
 
 
+@pytest.mark.parametrize("ending", ["another command", "a full batch", "closing"])
+async def test_joins_collect_in_a_rush_and_nothing_else_waits_for_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ending: str
+) -> None:
+    monkeypatch.setattr(writer, "RUSH", 1)
+    monkeypatch.setattr(writer, "COLLECT_S", 3600.0)
+    async with await opened(tmp_path) as store:
+        for command in (init(), mint(uses=1000), admit(1)):
+            await store.apply(command)
+        before = store.stats()["commits"]
+        joining = asyncio.ensure_future(store.apply(admit(2)))
+        await asyncio.sleep(0.05)
+        assert not joining.done()
+        if ending == "another command":
+            await store.apply(mint("ab" * 16))
+        elif ending == "a full batch":
+            await asyncio.gather(*(store.apply(admit(3 + number)) for number in range(writer.MAX_BATCH - 1)))
+        else:
+            await store.close()
+        assert (await joining).admission is not None
+        assert store.stats()["commits"] == before + 1
+
+
+async def test_devices_that_join_one_by_one_never_wait(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(writer, "COLLECT_S", 3600.0)
+    async with await opened(tmp_path) as store:
+        for command in (init(), mint(uses=10), *map(admit, range(1, 11))):
+            await store.apply(command)
+        assert len(await store.read(queries.nodes)) == 10
+
+
 async def test_commands_of_one_caller_keep_their_order(tmp_path: Path) -> None:
     async with await opened(tmp_path) as store:
         await store.apply(init())
