@@ -136,7 +136,6 @@ def class_within(allowed: Sequence[str], device_class: str) -> str | None:
     )
 
 
-@functools.lru_cache(maxsize=512)  # a coordinator calls this five times for each connection
 @functools.lru_cache(_ADDRESSES)
 def peer_ip(seen: str) -> _Ip | None:
     """Return the IP address in a peer address, IPv4 for a v4-mapped one; ``None`` when there is none."""
