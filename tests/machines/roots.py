@@ -26,7 +26,7 @@ USER = "ana"
 SUITES = {11: "bullseye", 12: "bookworm", 13: "trixie"}
 
 _PACKAGES = "systemd,systemd-sysv,dbus,libpam-systemd,sudo,curl,cron,openssh-server,procps,busybox"
-_MODULES = ("virtio_pci", "virtio_blk", "virtio_net", "crc32c_generic", "ext4")
+_MODULES = ("virtio_pci", "virtio_blk", "virtio_net", "crc32c_generic", "ext4", "tcp_diag")
 #: Mounts the disk, and gives the machine the address that qemu expects and the one in ``lan``, if it has one.
 _INIT = """\
 #!/busybox sh

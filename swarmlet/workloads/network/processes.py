@@ -29,6 +29,10 @@ _CLOSED_AT_ONCE: Final = (
     " because the node cannot tell which program opened them. Make the program wait for a response,"
     " or shut down its sending side and wait for the other side to close"
 )
+_NO_SOCKET_TABLE: Final = (
+    "connections to other services are refused, because the kernel does not tell the agent which program"
+    " opened them. To fix that, run this on the node:  sudo modprobe tcp_diag"
+)
 
 
 class _Caller(NamedTuple):
@@ -147,7 +151,14 @@ class ProcessAddresses:
                 " and gets that variable at its next start"
             )
         if member.app in self._with_drops:
-            yield _CLOSED_AT_ONCE
+            yield self._why_dropped()
+
+    def _why_dropped(self) -> str:
+        try:
+            self.sockets.listening(on_loopback=True)
+        except OSError:
+            return _NO_SOCKET_TABLE
+        return _CLOSED_AT_ONCE
 
     def close(self) -> None:
         """Close all sockets."""

@@ -130,7 +130,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
   return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy && !isStopped ? "running" : "ailing"} words=${!policy ? "off" : isStopped ? "paused" : "on"} /></div>
       <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button></div>
     <form class="panel" aria-label="Backup schedule" onSubmit=${submit}>
-      <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}. Older ones are deleted after a scheduled backup.`
+      <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}. Older ones, including those that you made by hand, are deleted after a scheduled backup.`
     : `${app.name} is not backed up automatically. Times are in ${timezone}.`}</p>
       <div class="fields"><label>How often <select value=${isCustom ? "" : schedule} onChange=${choose}>
           ${Object.entries(SCHEDULES).map(([times, words]) => html`<option value=${times}>${words}</option>`)}<option value="">Custom</option></select></label>

@@ -130,6 +130,16 @@ async def test_a_closed_socket_counts_only_if_no_other_workload_can_have_made_it
 ) -> None:
     async with node(uids) as addresses:
         # How long the kernel knows the user of a closed socket depends on when the other end confirms.
-        addresses.sockets = SimpleNamespace(owner_of_peer=lambda _: owner, close=lambda: None)
+        addresses.sockets.owner_of_peer = lambda _: owner
         assert await may_use(addresses) == is_allowed
         assert ["are dropped" in text for text in addresses.problems(WEB, "web")] == [True] * (not is_allowed)
+
+
+async def test_a_kernel_that_cannot_list_sockets_is_named_as_the_cause() -> None:
+    def lacking(*_: object) -> None:
+        raise FileNotFoundError
+
+    async with node({"web": None}) as addresses:
+        addresses.sockets._ask = lacking
+        assert not await may_use(addresses)
+        assert ["modprobe tcp_diag" in text for text in addresses.problems(WEB, "web")] == [True]
