@@ -5,6 +5,7 @@ from __future__ import annotations
 import statistics
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import docker
@@ -16,7 +17,7 @@ from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.bench import cluster
 from tests.bench.docker_swarm import UnavailableError, manager
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import FLOOR, Figure, Plan, spread
 from tests.fakes.images import build_program, image_tar
 
 _MANY = 40
@@ -44,7 +45,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
             engine.api.import_image_from_data(
                 data, repository=repository, tag=tag, changes=['ENTRYPOINT ["/probe"]']
             )
-            ours, theirs = _measure(plan, engine, socket, many)
+            ours, theirs, bare = _measure(plan, engine, socket, many)
     except UnavailableError as why:
         figure.note += f"; not measured: {why}"
         yield figure
@@ -54,12 +55,15 @@ def figures(plan: Plan) -> Iterator[Figure]:
     figure.met = figure.ratio <= _BAR
     figure.note += f"; ours: {spread(ours, 's')}; the peer: {spread(theirs, 's')}"
     yield figure
+    floor, peer = statistics.median(bare), figure.peer_value
+    note = f"a create and a start for each, all at once, without Swarmlet; {spread(bare, 's')}"
+    yield Figure(
+        f"{FLOOR}{many} containers, the engine alone", floor, "s", _PEER, peer, floor / peer, note=note
+    )
 
 
-def _measure(
-    plan: Plan, engine: docker.DockerClient, socket: Path, many: int
-) -> tuple[list[float], list[float]]:
-    """Return the seconds of both; the first round of each does not count: it reads files anew."""
+def _measure(plan: Plan, engine: docker.DockerClient, socket: Path, many: int) -> list[list[float]]:
+    """Return the seconds of ours, the peer and the engine alone; the first round only warms up."""
     world = plan.world("containers-world")
     try:
         world.start_coordinator()
@@ -68,12 +72,16 @@ def _measure(
         world.wait_state("worker", "ready")
         admin = cluster.admin(world)
         times = [
-            (_ours(admin, engine, f"ours-{at}", many), _theirs(engine, f"peer-{at}", many))
+            (
+                _ours(admin, engine, f"ours-{at}", many),
+                _theirs(engine, f"peer-{at}", many),
+                _bare(engine, many),
+            )
             for at in range(1 + plan.pick(4, 2, 1))
         ]
     finally:
         world.end()
-    return [ours for ours, _ in times[1:]], [theirs for _, theirs in times[1:]]
+    return [[*column] for column in zip(*times[1:], strict=True)]
 
 
 def _ours(admin: Transport, engine: docker.DockerClient, name: str, many: int) -> float:
@@ -105,6 +113,19 @@ def _theirs(engine: docker.DockerClient, name: str, many: int) -> float:
     took = time.perf_counter() - began
     service.remove()
     _emptied(engine)
+    return took
+
+
+def _bare(engine: docker.DockerClient, many: int) -> float:
+    def start(_number: int) -> dict:
+        engine.api.start(container := engine.api.create_container(_IMAGE, list(_WORDS)))
+        return container
+
+    with ThreadPoolExecutor(many) as threads:
+        began = time.perf_counter()
+        started = list(threads.map(start, range(many)))
+        took = time.perf_counter() - began
+        list(threads.map(lambda one: engine.api.remove_container(one, force=True), started))
     return took
 
 
