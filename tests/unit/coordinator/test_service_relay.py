@@ -30,7 +30,7 @@ class Scene(Named):
 
     def __init__(self, *, refuses: str = "", limit: int = 100) -> None:
         super().__init__([ANA])
-        tables = NetworkTables({}, self.cluster)
+        self.tables = tables = NetworkTables({}, self.cluster)
         self.state, self.tasks, self.refuses = tables.state, asyncio.TaskGroup(), refuses
         self.ports = PortProxy(self.cluster, PortConnections(self._open, lambda _: limit), "", self.tasks)
         self.relay = ServiceRelay(self.cluster, tables, self.ports)
@@ -45,7 +45,10 @@ class Scene(Named):
         self.opened.append((node, target))
         if node == self.refuses:
             raise error(Code.WORKLOAD_NOT_FOUND, name="db", workload="db")
-        yield SimpleNamespace(take_over=lambda _: asyncio.sleep(0))
+        yield SimpleNamespace(take_over=lambda _: asyncio.sleep(0), join=self._join)
+
+    async def _join(self, _replica: object, permit: object) -> None:
+        self.permit = permit
 
     async def ask(self, node: str = "a", want: ConnectWant = WANT) -> list[ConnectRefused]:
         """Return the answers to a request, once its connection has ended."""
@@ -103,6 +106,16 @@ async def test_only_the_proxy_reaches_the_dashboard_and_only_while_it_has_a_doma
     answers = await scene.ask(node, ConnectWant(7, app, DASHBOARD, 80))
     opened = [("gate", CallerTarget(7))]
     assert (answers, scene.opened) == (([], opened) if is_allowed else ([ConnectRefused(7)], []))
+
+
+@pytest.mark.parametrize("reusable", [False, True])
+async def test_a_stream_is_reusable_on_request_and_until_a_table_changes(reusable: bool) -> None:
+    scene, valid = Scene(), ["permit"]
+    scene.tables.permits = SimpleNamespace(issue=lambda: valid[0], revoke=valid.clear)
+    await scene.ask(want=replace(WANT, reusable=reusable))
+    assert (scene.opened[0][1].reusable, scene.permit in valid) == (reusable, reusable)
+    scene.tables.send_soon()
+    assert scene.permit not in valid
 
 
 async def test_a_replica_that_is_asked_to_stop_gets_no_connection() -> None:
