@@ -256,9 +256,11 @@ class Runner:
     async def _terminate(self, activity: _Activity, run: Run) -> None:
         """Tell a run to end, after recent connections have had a small part of its grace."""
         most_s = activity.spec.stop_grace_s / 4
-        if self.drain is not None:
-            await self.drain(activity.assignment.assignment_id, run, most_s)
-        await activity.connections.drain(most_s)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(most_s):  # for all these waits together
+                if self.drain is not None:
+                    await self.drain(activity.assignment.assignment_id, run, most_s)
+                await activity.connections.drain(most_s)
         if activity.run is run:
             await run.terminate()
 
