@@ -41,15 +41,6 @@ class Peer(Protocol):
     engine: Engine
     conn: int
 
-    def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
-        """Start carrying bytes as ``Engine.carry`` does; return false when there is no connection."""
-
-    def drop_stream(self, stream: int, *, gently: bool) -> None:
-        """Stop carrying; ``gently`` still writes the bytes that arrived."""
-
-    def set_silent(self, stream: int, *, silent: bool) -> None:
-        """Say whether a stream should end as soon as it awaits an answer."""
-
     def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
         """Queue a frame; return false when there is no room or no connection."""
 
@@ -127,9 +118,12 @@ class NodeStream:
         if self._closed.done():  # while its user waited for another stream
             raise _refusal(self._closed.result()) or self._broken(AT_ONCE)
 
-    def _begin(self, source: int | None, sink: int | None, **options: object) -> None:
+    def _begin(self, source: int | None, sink: int | None, **options: Any) -> None:
         options |= {"credit": max(0, self._credit - self._sent_ahead), "window": self._window}
-        self._start(partial(self._peer.carry, self._number, source, sink, **options))
+        carry = self._peer.engine.carry
+        self._start(
+            partial(carry, self._peer.conn, self._number, source, sink, most_window=WINDOW, **options)
+        )
 
     def _start(self, start: Callable[[], bool]) -> None:
         try:
@@ -153,12 +147,12 @@ class NodeStream:
     def set_silent(self, *, silent: bool) -> None:
         """Say whether the node is silent; a carried connection then ends as soon as it awaits an answer."""
         if self._is_carrying:
-            self._peer.set_silent(self._number, silent=silent)
+            self._peer.engine.set_silent(self._peer.conn, self._number, silent=silent)
 
     def leave(self) -> None:
         """Stop the stream, because its user here has finished."""
         if self._is_carrying:
-            self._peer.drop_stream(self._number, gently=False)
+            self._peer.engine.drop_stream(self._peer.conn, self._number, gently=False)
 
     @property
     def is_closed(self) -> bool:
@@ -184,7 +178,7 @@ class NodeStream:
             self._closed.set_result(message)
             self._answered.set()
         if self._is_carrying:
-            self._peer.drop_stream(self._number, gently=message.error is None)
+            self._peer.engine.drop_stream(self._peer.conn, self._number, gently=message.error is None)
 
     def lost(self) -> None:
         """End the stream, because the connection ended."""

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import itertools
 from collections.abc import AsyncIterator
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -14,7 +14,7 @@ from swarmlet import _native
 from swarmlet.agent.connection.node import Node
 from swarmlet.agent.connection.streams import Streams
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.engine import WINDOW, Connection, ConnectionClosedError, first_window
+from swarmlet.link.engine import Connection, ConnectionClosedError, first_window
 from swarmlet.link.events import Carried
 from swarmlet.link.messages import AnyMessage, decode, encode
 from swarmlet.link.network_messages import Neighbour, NetworkHello
@@ -115,18 +115,6 @@ class NeighbourLink:
             stream.on_carried(event)
 
     # ---- what a stream needs (``link/node_stream.py``)
-
-    def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
-        """Start carrying bytes; return false when there is no connection."""
-        return self.engine.carry(self.conn, stream, source, sink, most_window=WINDOW, **options)
-
-    def drop_stream(self, stream: int, *, gently: bool) -> None:
-        """Stop carrying."""
-        self.engine.drop_stream(self.conn, stream, gently=gently)
-
-    def set_silent(self, stream: int, *, silent: bool) -> None:
-        """Say whether a stream should end as soon as it awaits an answer."""
-        self.engine.set_silent(self.conn, stream, silent=silent)
 
     def send_frame(self, kind: int, stream: int, payload: bytes) -> bool:
         """Queue a frame; return false when there is no room or no connection."""

@@ -125,18 +125,6 @@ class Peer:
         """Queue a frame; return false when there is no room or no connection."""
         return self.engine.send(self.conn, kind, stream, payload)
 
-    def carry(self, stream: int, source: int | None, sink: int | None, **options: Any) -> bool:
-        """Start carrying bytes as ``Engine.carry`` does; return false when there is no connection."""
-        return self.engine.carry(self.conn, stream, source, sink, most_window=link.WINDOW, **options)
-
-    def drop_stream(self, stream: int, *, gently: bool) -> None:
-        """Stop carrying; ``gently`` still writes the bytes that arrived."""
-        self.engine.drop_stream(self.conn, stream, gently=gently)
-
-    def set_silent(self, stream: int, *, silent: bool) -> None:
-        """Say whether a stream should end as soon as it awaits an answer."""
-        self.engine.set_silent(self.conn, stream, silent=silent)
-
     def follow(self, now_ms: int) -> Phase:
         """Update the phase, as the certificate may have expired by ``now_ms`` of the cluster; return it."""
         self.phase = phase_at(self.phase, self.certificate, now_ms)

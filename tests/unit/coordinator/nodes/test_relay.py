@@ -19,6 +19,7 @@ class Channel:
     """A connection that keeps what it is given, or has no room."""
 
     def __init__(self) -> None:
+        self.engine, self.conn = self, 1
         self.sent: list = []
         self.full = False
 
@@ -33,10 +34,10 @@ class Channel:
             self.sent.append((stream, struct.unpack(">I", payload)[0]))
         return not self.full
 
-    def carry(self, stream: int, source, sink, *, credit: int, window: int) -> bool:
+    def carry(self, conn: int, stream: int, source, sink, **terms: int) -> bool:
         return not self.full
 
-    def drop_stream(self, stream: int, *, gently: bool) -> None:
+    def drop_stream(self, conn: int, stream: int, *, gently: bool) -> None:
         pass
 
     def granted(self, stream: int) -> int:
