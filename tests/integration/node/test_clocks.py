@@ -64,11 +64,15 @@ def test_t6_a_device_joins_whatever_its_clock_says(world: Clocks) -> None:
     for name in BELIEFS:
         world.wait_state(name, "ready")
     says = {one.log.stem: one.output for one in world.running}
-    assert "clock skew 56 y" in says["y1970"]
-    assert (
-        "according to this device's clock the token expired 11 y ago;"
-        " trying anyway, because only the cluster's clock counts" in says["y2038"]
+    year = time.gmtime().tm_year
+    skew = re.search(r"clock skew (\d+) y", says["y1970"])
+    assert int(skew[1]) == pytest.approx(year - 1970, abs=1)
+    expired = re.search(
+        r"according to this device's clock the token expired (\d+) y ago;"
+        " trying anyway, because only the cluster's clock counts",
+        says["y2038"],
     )
+    assert int(expired[1]) == pytest.approx(2038 - year, abs=1)
     for name in ("y1970", "behind", "ahead"):
         assert "expired" not in says[name]
 
