@@ -191,6 +191,7 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
+    warnings += tuple(host_names.still_connected(cluster, diffs))
     warnings += tuple(host_warnings(cluster, request, diffs))
     warnings += tuple(domain_claims.replaced_labels((one.row.spec, one.spec) for one in diffs if one.row))
     copies = _copies(context, request, specs) if request.copies else {}

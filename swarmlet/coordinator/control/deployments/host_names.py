@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, shared_names
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.errors import invalid_request
+from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import MOST_NAMES, WorkloadSpec
 
@@ -48,3 +50,16 @@ def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[str]:
         if rival is not None:
             both = f"{rival.spec.own_name} and {row.spec.own_name}"
             yield f"{both} both use the name {name}, which resolves to only one of them"
+
+
+def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[str]:
+    """Yield a warning for each workload that leaves a shared network and is not restarted."""
+    for change, spec, row, _ in diffs:
+        if row is None or change not in {Change.ADJUST, Change.SCALE} or is_over(cluster, row):
+            continue
+        before, after = ({network for network, _ in shared_names(one)} for one in (row.spec, spec))
+        if before - after or (spec.names == () and row.spec.names != ()):
+            yield (
+                f"{spec.own_name} leaves a shared network or name, but connections that are already open"
+                f" continue; to close them, run  stratoswarm restart {shown_name(cluster, spec)}"
+            )

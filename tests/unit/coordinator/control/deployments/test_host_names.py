@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from swarmlet.coordinator.control.deployments.host_names import doubled, refuse_taken, spread
+from swarmlet.coordinator.control.deployments.differences import differences
+from swarmlet.coordinator.control.deployments.host_names import doubled, refuse_taken, spread, still_connected
 from swarmlet.errors import SwarmletError
 from swarmlet.model.spec import Together
 from swarmlet.model.states import AssignmentState
@@ -72,3 +73,20 @@ async def test_a_deployment_that_prunes_passes_a_name_for_all_on(tmp_path) -> No
             return (await client.ask("POST", "/v1/deployments", body))[0]
 
         assert [await deploy("old"), await deploy("new"), await deploy("new", prune=True)] == [200, 400, 200]
+
+
+@pytest.mark.parametrize(
+    ("names", "fields", "is_warned"),
+    [
+        (["/db"], {}, True),
+        (["office/db"], {}, True),
+        (["office/sql", "/sql", "lab/db"], {}, False),  # the same apps can still connect
+        ([], {"env": {"A": "1"}}, False),  # the update closes the connections
+    ],
+)
+def test_leaving_a_shared_network_without_a_restart_warns_of_open_connections(names, fields, is_warned):
+    named = Named()
+    named.run(service("shop/db", "office/db", "/db"), "a")
+    diffs = differences(named.cluster, "shop", [service("shop/db", *names, **fields).spec], prune=False)
+    steps = [warning.rpartition("  ")[2] for warning in still_connected(named.cluster, diffs)]
+    assert steps == ["stratoswarm restart db"] * is_warned
