@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Mapping
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.errors import Code
+from swarmlet.errors import Code, error
 from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, limits
@@ -23,6 +25,7 @@ class BackupPlan(View, frozen=True, kw_only=True):
     """The backup of the application ``name``: who sends its parts, and the time that it is named after.
 
     ``warnings`` say what it will lack. ``backed_up`` has the volumes that had a backup before.
+    ``images`` has the image of each workload that writes data.
     """
 
     name: str
@@ -30,6 +33,17 @@ class BackupPlan(View, frozen=True, kw_only=True):
     now_ms: int
     warnings: tuple[str, ...] = ()
     backed_up: tuple[str, ...] | None = None
+    images: dict[str, str] = msgspec.field(default_factory=dict)
+
+
+def refuse_updated(before: Mapping[str, str], after: Mapping[str, str]) -> None:
+    """Refuse a backup whose ``images`` have changed since it began: they may not be able to read its data.
+
+    Raises:
+        SwarmletError: ``SWL-576``.
+    """
+    if changed := sorted(name for name in before.keys() & after.keys() if before[name] != after[name]):
+        raise error(Code.TRANSFER_FAILED, detail=f"the image of {few(changed, 3)} changed during the backup")
 
 
 class ExportRequest(msgspec.Struct, frozen=True, kw_only=True):

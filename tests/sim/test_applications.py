@@ -4,7 +4,8 @@ The scheduler, the store and the supervisor are the product's own. The programs 
 
 * a program starts only when those that it depends on meet their conditions;
 * a program gets its signal only after the stopping ones that depend on it have ended;
-* a good deployment arrives whole, and a failed one leaves every service as it was.
+* a good deployment arrives whole, and a failed one leaves every service as it was;
+* a backup contains the versions of the last good deployment.
 """
 
 from __future__ import annotations
@@ -28,8 +29,11 @@ from swarmlet.coordinator.control.deployments.stored_specs import Sealer
 from swarmlet.coordinator.nodes import dispatcher
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.retention import KEPT_MS, spent
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import StopWorkload
+from swarmlet.coordinator.transfers.application_lookup import application_named
+from swarmlet.coordinator.transfers.working_versions import for_backup, whole_spec_of
 from swarmlet.errors import Code, error
 from swarmlet.model.membership import Availability
 from swarmlet.model.requests import DeployRequest
@@ -157,6 +161,14 @@ class Application:
                 break
         assert (self.broken, self.versions(), self._is_calm()) == ([], wanted, True), self.reasons()
         self._earlier = self.running()
+        assert wanted.items() <= self.backed_up().items()
+        assert not any("-" in tag for tag in self.backed_up().values())
+        assert self.backed_up().keys() == self.parts.keys()
+
+    def backed_up(self) -> dict[str, str]:
+        cluster = self.brain.cluster
+        rows = for_backup(cluster, application_named(cluster, "app")).workloads
+        return {row.spec.name: whole_spec_of(cluster, row).image.partition(":")[2] for row in rows}
 
     def _is_calm(self) -> bool:
         return not self.brain.cluster.rolling
@@ -374,3 +386,25 @@ def test_an_update_restarts_those_that_ask_for_it_and_a_new_start_runs_the_tasks
         assert [one.name for one in app.programs[6:8]] == ["db", "schema"]
 
     live(SHOP, story)
+
+
+@pytest.mark.parametrize(
+    ("name", "fault"), [("web", "sick"), ("web", "missing"), ("schema", "crashes"), ("schema", "missing")]
+)
+def test_a_backup_at_any_moment_of_a_bad_deployment_has_versions_that_work_with_its_data(name, fault) -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        app.deploy(SHOP, **{name: fault})
+        for _ in range(600):
+            database = app.newest("db").tag
+            await asyncio.sleep(0.5)
+            tags = app.backed_up()
+            assert (tags["web"], tags["worker"]) == ("1", "1")
+            assert tags["db"] in {database, app.newest("db").tag}
+            assert tags["schema"] in {"1", "3"}
+        expired = spent(app.brain.cluster, app.clock.ms + 2 * KEPT_MS).workloads
+        assert not any(
+            app.brain.cluster.workloads[one].spec.image == f"schema:{tags['schema']}" for one in expired
+        )
+
+    live(SHOP | {"web": SHOP["web"]._replace(kind="file")}, story)

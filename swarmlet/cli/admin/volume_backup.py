@@ -15,7 +15,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.transfers import Progress, converse, follow, receive_into
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.backup_layout import protection_warning
-from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest
+from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, refuse_updated
 from swarmlet.model.names import few
 from swarmlet.model.old_reasons import lacks_field
 from swarmlet.model.sizes import amount
@@ -72,6 +72,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         except KeyboardInterrupt:
             render.say(f"run the same command again to resume from {staged.path}")
             raise
+        refuse_updated(plan.images, _images_now(api, args.app))
         size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
         deleted, protected = backup_folder.prune(str(path.parent), path.name, args.keep or 0, plan.backed_up)
     render.out(str(path))
@@ -112,6 +113,13 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         raise usage_error(
             "--node requires --folder: it selects the node that shares the host folder", "add  --folder NAME"
         )
+
+
+def _images_now(api: Api, app: str) -> dict[str, str]:
+    try:
+        return api.volumes.backup_plan(app).images
+    except SwarmletError:  # all data has arrived, and a backup matters most when the cluster is failing
+        return {}
 
 
 def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:

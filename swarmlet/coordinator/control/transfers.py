@@ -20,6 +20,7 @@ from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit
 from swarmlet.coordinator.transfers.moves import Move
 from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.transfers.working_versions import data_images, for_backup
 from swarmlet.errors import invalid_request
 from swarmlet.link.stream_targets import FetchTarget, ReceiveTarget
 from swarmlet.model.backups import (
@@ -83,10 +84,10 @@ async def cancel(context: Context, job_id: str) -> TransferList:
 
 
 def _application(context: Context, reference: str) -> Application:
-    """Return the application with this name, or else that of the workload with this name."""
+    """Return what to back up: the application with this name, or else that of the workload with it."""
     cluster = context.services.cluster
     named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
-    return named or application_of(cluster, lookup.workload(context, reference))
+    return for_backup(cluster, named or application_of(cluster, lookup.workload(context, reference)))
 
 
 def _names(application: Application) -> list[str]:
@@ -111,6 +112,7 @@ async def backup_plan(context: Context, ref: str) -> BackupPlan:
         now_ms=now_ms,
         warnings=warnings,
         backed_up=backups.backed_up_trees(context.services.cluster, application),
+        images=data_images(context.services.cluster, application),
     )
 
 

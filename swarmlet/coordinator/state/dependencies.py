@@ -67,6 +67,22 @@ class Dependencies:
         runs = (run for name in _together(row).names[:1] for run in self._by_name[name])
         return [run for run in runs if run.spec.name == row.spec.name and run.created_ms < row.created_ms]
 
+    def last_successes(self, rows: Iterable[WorkloadRecord]) -> list[WorkloadRecord]:
+        """Return the newest successful run of each task that some workloads wait for, also indirectly."""
+        found, left = dict[str, WorkloadRecord](), list(rows)
+        while left:
+            for name in _together(left.pop()).after.keys() - found.keys():
+                runs = self._by_name[name]
+                if not runs or runs[-1].rollout.dropped or not ends_by_itself(runs[-1].spec):
+                    continue
+                done = (
+                    run for run in runs[::-1] if self._is_done(Dependency(name, Condition.SUCCEEDED, run))
+                )
+                if run := next(done, None):
+                    found[name] = run
+                    left.append(run)
+        return sorted(found.values(), key=lambda run: run.spec.name)
+
     def restarted_with(self, names: Iterable[str]) -> Iterator[tuple[WorkloadRecord, str]]:
         """Yield the services that restart with the workloads of these unique names, each with its cause."""
         seen = set(names)

@@ -92,8 +92,9 @@ def _awaited(cluster: ClusterState) -> set[str]:
     """Return the workloads on which others depend that have not ended: their results still count."""
     rows = (row for row in cluster.workloads.values() if row.spec.together and row.spec.together.after)
     application = cache(partial(Dependencies, cluster))
-    running = (row for row in rows if not is_over(cluster, row))
-    return {item.row.workload_id for row in running for item in application(row.spec.app).through_tasks(row)}
+    running = [(application(row.spec.app), row) for row in rows if not is_over(cluster, row)]
+    backed_up = {run.workload_id for app, row in running for run in app.last_successes([row])}
+    return backed_up | {item.row.workload_id for app, row in running for item in app.through_tasks(row)}
 
 
 def _finished(cluster: ClusterState) -> Iterator[tuple[int, str]]:

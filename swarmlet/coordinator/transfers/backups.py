@@ -18,10 +18,11 @@ from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.transfers.working_versions import data_images, for_backup, version_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
 from swarmlet.model.backup_layout import COORDINATOR, protection_warning
-from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest
+from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest, refuse_updated
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.in_place import why_not_backed_up, why_not_copied
 from swarmlet.model.membership import PAST, NodeState
@@ -81,6 +82,7 @@ def backup_warnings(cluster: ClusterState, application: Application, *others: No
         )
     if idle := without_command(cluster, application):
         warnings.append(f"the backup command of {few(idle, 5)} is skipped: it needs a running replica")
+    warnings += version_warnings(cluster, application)
     specs = [row.spec for row in application.workloads]
     return tuple(filter(None, (*warnings, why_not_copied(specs), why_not_backed_up(specs))))
 
@@ -269,8 +271,11 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     archive = ArchiveTarget(
         application.name, request.folder, tuple(sources), made_ms, request.keep, backed_up
     )
+    images = data_images(cluster, application)
     with commands_sealed(cluster, application):
-        written = await write_into_folder(steps, sources, lender, archive, job)
+        await copy_to_lender(steps, sources, lender, archive, job)
+    refuse_updated(images, data_images(cluster, for_backup(cluster, application)))
+    written = await write_archive(steps, lender, archive, job)
     cluster.backups_written_ms[lender.node_uid, request.folder] = steps.clock.wall_ms()
     with job.past_cancelling():
         verified = Verified(lender.node_uid, request.folder) if written.verified else None
@@ -284,10 +289,10 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     job.report(f"wrote {written.path} on {lender.name} ({size}){deleted}")
 
 
-async def write_into_folder(
+async def copy_to_lender(
     steps: Steps, sources: Mapping[str, Open], lender: NodeRecord, archive: ArchiveTarget, job: Job
-) -> Written:
-    """Copy from some senders to the node that lends a folder, and let it write the backup."""
+) -> None:
+    """Copy the parts of a backup from their senders to the node that lends a folder."""
     await reserve_folder(steps, archive.name, archive.folder)
     receiver = ReceiveTarget(archive.name, archive.folder)
     for source, sender in sources.items():
@@ -297,6 +302,10 @@ async def write_into_folder(
         async with steps.watching(lender.node_uid, archive.name, job.progress):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
     job.is_stalled = lambda: False
+
+
+async def write_archive(steps: Steps, lender: NodeRecord, archive: ArchiveTarget, job: Job) -> Written:
+    """Let the node that has received the parts of a backup write its file."""
     job.report(f"writing the archive on {lender.name}")
     with job.past_cancelling():
         return await steps.ask(lender.node_uid, archive, Written)

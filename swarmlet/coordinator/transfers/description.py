@@ -12,13 +12,14 @@ import msgspec
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.application_lookup import Application
-from swarmlet.coordinator.transfers.images import images_of
+from swarmlet.coordinator.transfers.images import images_of, pushed_digests
 from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.transfers.working_versions import whole_spec_of
 from swarmlet.errors import Code, error
 from swarmlet.model.backup_layout import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
 from swarmlet.model.redeploy_request import deployment_of
-from swarmlet.model.workload import content_of, pushed_images
+from swarmlet.model.workload import content_of
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
 from swarmlet.transfer.sender import Sender
@@ -64,13 +65,11 @@ class Description:
 
 @contextlib.asynccontextmanager
 async def description_of(steps: Steps, application: Application) -> AsyncIterator[LocalEnd]:
-    """Yield the sender for an application as it is deployed now."""
-    specs = [
-        msgspec.structs.replace(steps.cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted))
-        for row in application.workloads
-    ]
-    pushed = {name: image.digest for spec in specs for name, image in pushed_images(spec).items()}
-    images = [image for image in await steps.store.read(queries.images) if image.digest in pushed.values()]
+    """Yield the sender for an application, in the versions that were chosen for its backup."""
+    specs = [whole_spec_of(steps.cluster, row) for row in application.workloads]
+    stored = await steps.store.read(queries.images)
+    pushed = pushed_digests(specs, stored)
+    images = [image for image in stored if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
     ran = await images_of(steps, application.workloads)
     deployment = deployment_of(specs, ran.findings)

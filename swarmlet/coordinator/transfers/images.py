@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -14,10 +14,11 @@ from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.coordinator.transfers.application_lookup import node_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error
+from swarmlet.model.oci import short_name
 from swarmlet.model.pulls import Finding, Pulled
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import ImageRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.steps import all_images, step_images
-from swarmlet.model.workload import WorkloadSpec, pinned_image
+from swarmlet.model.workload import WorkloadSpec, pinned_image, pushed_images
 
 
 def _goes_by_tag(spec: WorkloadSpec) -> bool:
@@ -27,9 +28,26 @@ def _goes_by_tag(spec: WorkloadSpec) -> bool:
 
 async def _image_that_ran(steps: Steps, row: WorkloadRecord, node: NodeRecord) -> FetchedImage:
     """Return the image of a workload's container on a node; without a container, what its tag means there."""
-    records = steps.cluster.latest(row.workload_id).values()
-    of = next((record.assignment_id for record in records if record.node_uid == node.node_uid), "")
+    cluster = steps.cluster
+    records = (one for one in cluster.latest(row.workload_id).values() if one.node_uid == node.node_uid)
+    # During an update or a rollback, the container may be that of another image.
+    same = (
+        one for one in records if cluster.version(row.workload_id, one.version).spec.image == row.spec.image
+    )
+    of = next((record.assignment_id for record in same), "")
     return await fetch_image(steps.members, node.node_uid, row.spec, of=of, any_origin=True)
+
+
+def pushed_digests(specs: Iterable[WorkloadSpec], stored: Sequence[ImageRecord]) -> dict[str, str]:
+    """Return the digest of each pushed image of some workloads, by its name.
+
+    A push deletes the earlier image if only finished workloads used it; they then get the new one.
+    """
+    used = [(name, image.digest) for spec in specs for name, image in pushed_images(spec).items()]
+    kept = {image.digest for image in stored}
+    current = {image.name: image.digest for image in stored if image.current}
+    newest = {name: digest for name, _ in used if (digest := current.get(short_name(name)))}
+    return newest | {name: digest for name, digest in used if digest in kept}
 
 
 class Ran(NamedTuple):

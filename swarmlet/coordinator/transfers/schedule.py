@@ -24,6 +24,7 @@ from swarmlet.coordinator.transfers.application_lookup import (
 from swarmlet.coordinator.transfers.backups import back_up, stopped_with_data, without_command
 from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
+from swarmlet.coordinator.transfers.working_versions import for_backup, is_updating
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
@@ -43,6 +44,8 @@ _RETRY_S, _MOST_RETRY_S = 60.0, 3600.0
 OVERDUE_S: Final = 3 * 3600
 #: Seconds for which a backup waits unnoticed for a replica that has to run its command, as in an update.
 _COMMAND_WAIT_S: Final = 120
+#: Seconds for which a backup waits for an update to succeed or fail.
+_UPDATE_WAIT_S: Final = 900
 
 
 class _Try(NamedTuple):
@@ -130,12 +133,13 @@ class Transfers:
             return
         self._tries = {name: last for name, last in self._tries.items() if name in self._due}
         for name in sorted(due, key=lambda name: self._tries[name].began_ms if name in self._tries else 0):
-            if self._may_try(name, now_ms) and self._begin(*scheduled[name], now_ms):
+            if self._may_try(scheduled[name][0], now_ms) and self._begin(*scheduled[name], now_ms):
                 return
 
-    def _may_try(self, name: str, now_ms: int) -> bool:
-        last = self._tries.get(name)
-        if self._awaited[name]:
+    def _may_try(self, application: Application, now_ms: int) -> bool:
+        name = application.name
+        last, waited_s = self._tries.get(name), now_ms // 1000 - self._due[name]
+        if self._awaited[name] or (is_updating(application) and waited_s < _UPDATE_WAIT_S):
             return False
         if last is None or not last.job.view.code:
             return True
@@ -147,7 +151,7 @@ class Transfers:
             application.name,
             BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep),
         )
-        work = partial(back_up, self.steps, application, request)
+        work = partial(back_up, self.steps, for_backup(self.steps.cluster, application), request)
         workloads = (row.spec.name for row in application.workloads)
         try:
             job = self.jobs.start(

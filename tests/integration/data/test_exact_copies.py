@@ -278,3 +278,29 @@ def test_an_image_of_no_registry_is_not_exchanged_in_silence(
             world.stratoswarm("stop", "--app", "shop")
             world.stratoswarm("volume", "rm", f"{name}/data", "--yes")
             engine.remove_image(tag)
+
+
+@pytest.mark.docker
+def test_a_service_that_never_had_an_image_does_not_prevent_a_restore(world: World, tmp_path: Path) -> None:
+    name = f"db{uuid.uuid4().hex[:8]}"
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image() as image:
+        command = ["sh", "-c", "cat /d/note; echo kept > /d/note; exec sleep 600"]
+        services = {name: {"image": image, "command": command, "volumes": ["data:/d"]}}
+        typo = {"image": "misspelt:1", "pull_policy": "never"}
+        try:
+            world.stratoswarm_ok("deploy", compose(tmp_path, {"volumes": {"data": None}}, **services))
+            file = compose(tmp_path, {"volumes": {"data": None}}, typo=typo, **services)
+            world.stratoswarm_ok("deploy", file, "--detach")
+            backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
+            assert (
+                "typo will not start"
+                in world.stratoswarm("restore", backup, "--as", "copy", "--detach").stderr
+            )
+            eventually(
+                lambda: "kept" in world.stratoswarm("logs", f"copy/{name}").stdout, "the restored data"
+            )
+        finally:
+            for app in ("shop", "copy"):
+                world.stratoswarm("rm", app, "--volumes", "--yes")

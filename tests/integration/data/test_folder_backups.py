@@ -113,3 +113,17 @@ def test_a_new_cluster_restores_all_formats_from_a_folder_that_it_only_reads_and
         size = archive.getmember("shop/volumes/db/0/data/index").size
     (index,) = world.directory.glob("a/volumes/*/*/data/index")
     assert (index.stat().st_size, index.stat().st_blocks) == (size, 0)
+
+
+def test_a_backup_during_a_bad_update_restores_the_version_that_worked(
+    world: World, swarm: Swarm, folder: Path
+) -> None:
+    file = counter(world)
+    lend(world, folder)
+    bad = file.read_text().replace("n=0;", "exit 3;").replace("sesame", "broken")
+    file.write_text(bad.replace("healthy_for: 0s", "on_failure: pause"))
+    assert world.stratoswarm("deploy", str(file)).returncode == 1
+    made = world.stratoswarm("backup", "shop", "--folder", "backups")
+    assert (made.returncode, "the backup contains version 1 of db" in made.stderr) == (0, True), made.stderr
+    world.stratoswarm_ok("restore", "shop", "--folder", "backups", "--as", "copy")
+    says(world, "copy/db", "found a sesame hello")

@@ -15,7 +15,7 @@ from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.offsite.timing import copier_of, is_due
 from swarmlet.coordinator.control.workloads.scaling import trigger
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.transfers.backups import write_into_folder
+from swarmlet.coordinator.transfers.backups import copy_to_lender, write_archive
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.errors import SwarmletError, invalid_request
@@ -96,7 +96,8 @@ async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) ->
     with await in_thread(write) as file:
         sources = {COORDINATOR: local_end(partial(_send, file, made_ms))}
         archive = ArchiveTarget(CLUSTER, folder, (COORDINATOR,), made_ms, _KEEP)
-        written = await write_into_folder(services.transfers.steps, sources, node, archive, job)
+        await copy_to_lender(services.transfers.steps, sources, node, archive, job)
+        written = await write_archive(services.transfers.steps, node, archive, job)
     job.report(f"wrote {written.path} on {node.name}")
 
 

@@ -36,7 +36,7 @@ from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import NodeRecord, WorkloadRecord
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
 Places = dict[str, list[Owner]]
@@ -245,8 +245,10 @@ async def _fetch_images(
             job.report(f"pulling the images on {context.services.cluster.called(node_uid)}")
             fetched = await fetch_image(context.services.members, node_uid, pinned)
             if fetched.failure is not None:
-                raise fetched.failure
-            if (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
+                if not _had_no_image(request, pinned, places):
+                    raise fetched.failure
+                job.warn(f"{spec.own_name} will not start: {fetched.failure.what}")
+            elif (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
                 job.warn(
                     f"{spec.own_name} will run a different image than the one that wrote its data:"
                     f" {spec.image} did not come from a registry, and refers to a different image on"
@@ -254,3 +256,11 @@ async def _fetch_images(
                     "  stratoswarm image push IMAGE  before you deploy"
                 )
     return tuple(found)
+
+
+def _had_no_image(request: RestoreRequest, spec: WorkloadSpec, places: Places) -> bool:
+    """Return whether a workload had neither an image nor data when the backup was made, as after a typo."""
+    identities = request.identities or {}
+    has_image = spec.pushed is not None or "@" in (pinned_image(spec) or "") or spec.own_name in identities
+    has_data = any(owner.workload == spec.name for owners in places.values() for owner in owners)
+    return not has_image and not has_data

@@ -229,17 +229,19 @@ def _why_staying(cluster: ClusterState, row: WorkloadRecord, failed: WorkloadRec
         return "workloads that do not run together are updated separately"
     earlier = cluster.version(row.workload_id, row.rollout.good or row.rollout.previous).spec
     faulty = cluster.version(failed.workload_id, failed.rollout.newest).spec
-    is_other_image = _image(row.spec) not in {_image(earlier), _image(faulty)}
-    if is_other_image and _writes_data(cluster, row.spec) and has_run(cluster, row, row.version):
+    is_other_image = exact_image(row.spec) not in {exact_image(earlier), exact_image(faulty)}
+    if is_other_image and writes_data(cluster, row.spec) and has_run(cluster, row, row.version):
         return "a new image may have converted the data"
     return ""
 
 
-def _image(spec: WorkloadSpec) -> str | None:
+def exact_image(spec: WorkloadSpec) -> str | None:
+    """Return a workload's image, with its digest if that is known."""
     return pinned_image(spec) if spec.pushed is None else spec.pushed.digest
 
 
-def _writes_data(cluster: ClusterState, spec: WorkloadSpec) -> bool:
+def writes_data(cluster: ClusterState, spec: WorkloadSpec) -> bool:
+    """Return whether a workload can write to a volume or a host folder."""
     writes = any(not one.read_only for one in spec.volumes) or any(
         not one.read_only for one in spec.folders or ()
     )
