@@ -100,7 +100,8 @@ def _refuse_present(context: Context, node: NodeRecord) -> None:
     if state in HEARD_OF:
         raise invalid_request(
             f"{node.name} is {state.in_words}, and only a node that is down can be recovered",
-            f"to move the node's workloads with their current data, run  stratoswarm nodes drain {node.name}",
+            "if it has just failed, wait until it shows as down; to move the node's workloads with their"
+            f" current data, run  stratoswarm nodes drain {node.name}",
         )
 
 
