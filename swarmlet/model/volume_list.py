@@ -16,6 +16,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
     The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
     on with one on another node. With ``backup_removed``, the node with its last backup was removed.
+    ``backup_name`` is the name of its app in backups, such as ``my-app`` for ``My_App``.
     """
 
     name: str
@@ -34,6 +35,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     verified: bool = False
     leftover: bool = False
     backup_removed: bool = False
+    backup_name: str = ""
 
 
 class VolumeList(View, frozen=True, kw_only=True):

@@ -17,11 +17,12 @@ from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
+from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
 from swarmlet.model.membership import PAST, NodeState, start_or_remove
-from swarmlet.model.names import few, to_node_name
+from swarmlet.model.names import few
 from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -153,7 +154,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
                 used_by, limit = record.assignment_id, volume.size_mb
     app, service = _names_in_application(cluster, kept.workload)
     is_removed = backup_node_state(cluster, kept) in PAST
-    is_damaged = is_backup_damaged(cluster, to_node_name(app) or kept.workload, kept)
+    backup_name = backup_name_of(app) if app else kept.workload
+    is_damaged = is_backup_damaged(cluster, backup_name, kept)
     return VolumeView(
         name=kept.name,
         workload=kept.workload,
@@ -170,6 +172,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         service=service,
         verified=bool(kept.verified) and not is_removed and not is_damaged,
         backup_removed=is_removed,
+        backup_name=backup_name,
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
 

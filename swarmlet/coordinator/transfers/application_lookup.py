@@ -29,6 +29,11 @@ class Application(NamedTuple):
     workloads: tuple[WorkloadRecord, ...]
 
 
+def backup_name_of(app: str) -> str:
+    """Return the name with which the files of an application's backups begin."""
+    return to_node_name(app) or "app"
+
+
 def application_named(cluster: ClusterState, app: str) -> Application | None:
     """Return an application with the workloads that it has now, or had when it was stopped."""
     rows = oldest_first(cluster, app)
@@ -37,7 +42,7 @@ def application_named(cluster: ClusterState, app: str) -> Application | None:
     # Stopping an application leaves its ended tasks.
     stopped = tuple(row for row in newest if not row.rollout.dropped) or tuple(newest)
     workloads = stopped if all(is_over(cluster, row) for row in present) else present
-    return Application(to_node_name(app) or "app", workloads) if app and workloads else None
+    return Application(backup_name_of(app), workloads) if app and workloads else None
 
 
 def application_of(cluster: ClusterState, workload: WorkloadRecord) -> Application:

@@ -160,6 +160,17 @@ def test_backups_are_scheduled_made_downloaded_and_restored(world: World, tab: T
     eventually(lambda: starts(world) == 2, "one start on the data of the backup")
 
 
+def test_an_app_finds_backups_whose_file_names_differ_from_its_own(world: World, tab: Tab) -> None:
+    file = world.directory / "notes.yaml"
+    file.write_text(FILE.partition("  web:")[0].replace("diary", "My_Notes").replace("  db:", "  store:"))
+    world.stratoswarm_ok("deploy", str(file))
+    button(page := tab.open("apps/My_Notes/backups"), "Back up now")
+    page.get_by_role("button", name="Restore the backup").click()
+    button(page, "Restore my-notes")
+    expect(page.get_by_text(re.compile(r"restored my-notes-\S+ on pi"))).to_be_visible()
+    world.stratoswarm_ok("rm", "My_Notes", "--volumes", "--yes")
+
+
 def test_a_domain_is_written_into_the_file_and_removed_from_it(world: World, tab: Tab) -> None:
     page = tab.open("apps/diary/domains")
     expect(page.get_by_text("Domains are off for this cluster")).to_be_visible()

@@ -20,22 +20,22 @@ const part = encodeURIComponent;
 
 /**
  * Returns an app's backups in some folders, the newest first, and the folders that could not be read.
- * @param {App} app @param {[string, Place][]} places @param {number} turn
+ * @param {string} name the app's name in backups @param {[string, Place][]} places @param {number} turn
  */
-function useBackups(app, places, turn) {
+function useBackups(name, places, turn) {
   // Each folder's backups appear as soon as it answers: a node that has just failed takes long to time out.
   const [lists, setLists] = useState(/** @type {Record<string, Found[] | null>} */ ({}));
   useEffect(() => {
     let isHere = true;
     const load = () => places.forEach(async ([title, place]) => {
       const list = await ask("GET", `/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`).then(
-        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === app.name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null);
+        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null);
       if (isHere) setLists((before) => ({ ...before, [title]: list }));
     });
     load();
     const timer = setInterval(() => document.hidden || load(), REFRESH_MS);
     return () => { isHere = false; clearInterval(timer); };
-  }, [places.map(([title]) => title).join(), turn]);
+  }, [name, places.map(([title]) => title).join(), turn]);
   const titles = places.map(([title]) => title);
   return {
     backups: titles.flatMap((title) => lists[title] || []).sort((a, b) => b.made_ms - a.made_ms),
@@ -74,10 +74,10 @@ export function AppBackups({ app }) {
   const [asked, setAsked] = useState(/** @type {Found | null} */ (null));
   const task = useTask();
   const [change, confirmation] = useFileChange(app);
-  const seen = useBackups(app, placesOf(folders?.items || []), turn);
+  const own = volumesOf(app, volumes?.items || []);
+  const seen = useBackups(own[0]?.backup_name || app.name, placesOf(folders?.items || []), turn);
   const [shown, more] = useSome(seen.backups, SHOWN);
   if (!folders) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
-  const own = volumesOf(app, volumes?.items || []);
   /** @type {[string, Place][]} */
   const places = placesOf(folders.items.filter((/** @type {{ read_only: boolean }} */ one) => !one.read_only));
   const policy = app.workloads.map((one) => one.spec.backup).find((one) => one?.schedule);

@@ -20,7 +20,7 @@ export function Backups() {
   const [chosen, place] = places.find(([one]) => one === title) || places[0] || [];
   return html`${transfers}
     ${asked && html`<${Restore} key=${asked.path} backup=${asked} close=${() => setAsked(null)} begun=${askTransfers}
-      present=${(volumes?.items || []).filter((one) => (one.app || one.workload) === asked.app)} />`}
+      present=${(volumes?.items || []).filter((one) => (one.backup_name || one.app || one.workload) === asked.app)} />`}
     ${place ? html`<p><label>Folder <select value=${chosen} onChange=${(event) => setTitle(event.target.value)}>
       ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label></p>
       <${Folder} key=${chosen} place=${place} choose=${setAsked} />` : html`<${NoFolder} />`}
