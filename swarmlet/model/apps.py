@@ -68,7 +68,15 @@ def state_of_app(members: Sequence[tuple[str, WorkloadRow | WorkloadView]]) -> t
     state = str(shown_state(worst))
     if state == "stopped" and any(shown_state(item) in {"running", "scheduled"} for _, item in members):
         return "partly-stopped", f"{name} is stopped"
+    if state == "running" and (short := next((one for one in members if _lacks_replicas(one[1])), None)):
+        name, item = short
+        count = f"{item.running} of {item.wanted} replicas are running"
+        return state, f"{name}: " + "; ".join(filter(None, (count, item.reason)))
     return state, "" if state in {"stopped", *READY} else f"{name}: {worst.reason or state}"
+
+
+def _lacks_replicas(item: WorkloadRow | WorkloadView) -> bool:
+    return shown_state(item) == "running" and item.running + item.succeeded < item.wanted
 
 
 def _rank(state: str) -> int:
