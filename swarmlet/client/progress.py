@@ -112,6 +112,12 @@ def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbo
     return status._replace(end=None) if item.state is WorkloadState.RUNNING and item.wanted else status
 
 
+def awaits_its_turn(item: WorkloadView) -> bool:
+    """Return whether a workload only waits for other parts of its app, as a new run of a migration does."""
+    is_held = not item.assignments or cause_of(item).kind == CauseKind.WAITING
+    return bool(item.spec.together) and item.state is WorkloadState.STARTING and is_held
+
+
 def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
     """Return whether a workload that was deployed earlier starts only now, as after a task that failed."""
     has_run = any(replica.restarts or replica.exit_code is not None for replica in item.assignments)

@@ -17,6 +17,7 @@ from swarmlet.client.progress import (
     End,
     Neighbours,
     awaited_tasks,
+    awaits_its_turn,
     change_status,
     failure,
     in_application,
@@ -107,7 +108,8 @@ def follow(
             if limit_s is None and item.update is not None and item.update.obstacle is Obstacle.IMAGE:
                 began = now  # an image may take as long as the line needs
             # The room that an update waits for may come from the others.
-            if status is not None and (status.end is not End.WAITS or all(other.waits for other in pending)):
+            stalled = (other.waits or awaits_its_turn(items[other]) for other in pending)
+            if status is not None and (status.end is not End.WAITS or all(stalled)):
                 pending.remove(followed)
                 if status.end is not End.THROUGH and item.spec.together and not item.running:
                     neighbours.failed.update(item.spec.together.names)
@@ -115,7 +117,9 @@ def follow(
                 error = failure(followed.told, item, status)
                 results.append(Ended(followed.told, item, status.said, error, followed.was_awaited))
                 yield results[-1]
-                if pending and status.end is End.HOMELESS and cause_of(item).code == LOST:
+                is_lost = status.end is End.HOMELESS and cause_of(item).code == LOST
+                is_last_stalled = status.end is End.WAITS and not any(other.waits for other in pending)
+                if pending and (is_lost or is_last_stalled):
                     # Those that need it would wait for as long as a person takes to decide.
                     reporter.say(
                         "the deployment continues in the background; to check on it, run  stratoswarm ps"

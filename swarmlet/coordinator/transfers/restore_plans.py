@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -25,7 +25,7 @@ from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecord | None:
@@ -173,6 +173,17 @@ def refuse_parting(
             if name != node.name:
                 detail = f"{key[0]}/{key[2]} would stay on {name}, while its workload would go to {node.name}"
                 raise invalid_request(detail, "omit  --to,  or omit  --only  to restore all volumes")
+
+
+def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+    """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
+    awaited = {name for spec in specs if spec.together for name in spec.together.after}
+    needed = (spec for spec in specs if spec.together and not awaited.isdisjoint(spec.together.names))
+    if names := sorted(spec.own_name for spec in needed if ends_by_itself(spec)):
+        yield (
+            f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may fail"
+            " or add data twice"
+        )
 
 
 def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:

@@ -28,9 +28,7 @@ from swarmlet.workloads.streams.open_connections import RECENT_S, while_open
 from swarmlet.workloads.streams.stream_router import connected
 
 _BRIDGED: Final = "the agent's own container needs  --network host"
-_EARLY: Final = (
-    "the container started before service names were set up; to fix that, run  stratoswarm restart"
-)
+_EARLY: Final = "the container started before service names were set up; to fix that, restart the service"
 
 
 class ContainerAddresses:

@@ -304,3 +304,35 @@ def test_a_service_that_never_had_an_image_does_not_prevent_a_restore(world: Wor
         finally:
             for app in ("shop", "copy"):
                 world.stratoswarm("rm", app, "--volumes", "--yes")
+
+
+@pytest.mark.docker
+def test_an_app_with_a_migration_is_restored_while_its_update_lacks_an_image(world: World, tmp_path: Path):
+    db = f"db{uuid.uuid4().hex[:8]}"
+
+    def project(base: str, image: str) -> str:
+        sleeps = {"command": ["sleep", "600"], "environment": {"VERSION": image}}
+        own = {"image": image, "pull_policy": "never"}
+        services = {
+            db: sleeps | {"image": base, "volumes": ["data:/d"]},
+            "migrate": own | {"command": ["true"], "restart": "no", "depends_on": [db]},
+            "web": own
+            | sleeps
+            | {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}},
+        }
+        return compose(tmp_path, {"volumes": {"data": None}}, **services)
+
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image() as image:
+        try:
+            world.stratoswarm_ok("deploy", project(image, image))
+            stalled = world.stratoswarm("deploy", project(image, "misspelt:1"))
+            assert (stalled.returncode, "SWL-588" in stalled.stderr) == (6, True), stalled.stderr
+            backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
+            done = world.stratoswarm("restore", backup, "--as", "copy")
+            assert (done.returncode, "migrate will run again" in done.stderr) == (0, True), done.stderr
+            assert "misspelt:1" in world.stratoswarm_ok("apps", "-o", "json")
+        finally:
+            for app in ("shop", "copy"):
+                world.stratoswarm("rm", app, "--volumes", "--yes")

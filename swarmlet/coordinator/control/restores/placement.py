@@ -136,6 +136,7 @@ class Restore(NamedTuple):
             warnings=(
                 *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
                 *kept_settings.domain_warnings(cluster, running or specs),
+                *restore_plans.repeat_warnings(running or specs),
             ),
         )
 

@@ -47,7 +47,8 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
         # A service is down while it waits, and the room that an update lacks may come from this one.
         is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if is_task else {*Obstacle})
         if not is_stuck and _has_old_copy(application, other):
-            return Why(f"waits for {name}, which restarts", Cause(CauseKind.WAITING, fields={"name": name}))
+            reason = f"waits for {name}, which restarts{_delay(other)}"
+            return Why(reason, Cause(CauseKind.WAITING, fields={"name": name}))
     for other in application.members if is_task else ():
         is_pending = (
             is_untouched(application.cluster, other) and other.rollout.obstacle is not Obstacle.NO_FIT
@@ -55,8 +56,12 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
         if is_pending and any(
             item.row.workload_id == row.workload_id for item in application.through_tasks(other)
         ):
-            return Why(f"waits until the old replica of {other.spec.own_name} has stopped")
+            return Why(f"waits until the old replica of {other.spec.own_name} has stopped{_delay(other)}")
     return None
+
+
+def _delay(row: WorkloadRecord) -> str:
+    return f"; its update is waiting: {row.rollout.why}" if row.rollout.why else ""
 
 
 def is_untouched(cluster: ClusterState, row: WorkloadRecord) -> bool:
