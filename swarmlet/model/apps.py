@@ -9,7 +9,9 @@ from typing import Final, Protocol, TypeVar
 import msgspec
 
 from swarmlet.model.brief_views import WorkloadRow, shown_state
+from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Together
+from swarmlet.model.states import TERMINAL
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
@@ -68,15 +70,21 @@ def state_of_app(members: Sequence[tuple[str, WorkloadRow | WorkloadView]]) -> t
     state = str(shown_state(worst))
     if state == "stopped" and any(shown_state(item) in {"running", "scheduled"} for _, item in members):
         return "partly-stopped", f"{name} is stopped"
-    if state == "running" and (short := next((one for one in members if _lacks_replicas(one[1])), None)):
-        name, item = short
-        count = f"{item.running} of {item.wanted} replicas are running"
-        return state, f"{name}: " + "; ".join(filter(None, (count, item.reason)))
+    if state == "running":
+        return state, next((f"{name}: {why}" for name, item in members if (why := _why_degraded(item))), "")
     return state, "" if state in {"stopped", *READY} else f"{name}: {worst.reason or state}"
 
 
-def _lacks_replicas(item: WorkloadRow | WorkloadView) -> bool:
-    return shown_state(item) == "running" and item.running + item.succeeded < item.wanted
+def _why_degraded(item: WorkloadRow | WorkloadView) -> str:
+    """Return why a running workload lacks replicas, or may do so; empty if it has all of them."""
+    if shown_state(item) != "running":
+        return ""
+    if item.running + item.succeeded < item.wanted:
+        return "; ".join(filter(None, (f"{item.running} of {item.wanted} replicas are running", item.reason)))
+    places = (one for one in item.assignments if one.state not in TERMINAL)
+    return next(
+        (f"{one.node} is not responding" for one in places if one.node_state is NodeState.SUSPECT), ""
+    )
 
 
 def _rank(state: str) -> int:

@@ -20,7 +20,8 @@ export function stateOf(one) {
   const restarts = one.assignments.some((place) => place.state === "preparing" && place.restarts > 0);
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
   if (one.state !== "running") return one.state;
-  if (lacks && one.running < one.wanted) return "ailing";
+  const isSilent = one.assignments.some((place) => place.state === "running" && place.node_state === "suspect");
+  if (isSilent || (lacks && one.running < one.wanted)) return "ailing";
   if (one.update && one.update.phase !== "settled") return "updating";
   return one.wanted ? "running" : "idle";
 }
