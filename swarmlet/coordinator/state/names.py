@@ -105,9 +105,19 @@ def shown_name(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the shortest name that means this workload alone: ``db``, or ``blog/db`` beside ``shop/db``."""
     if not spec.app:
         return spec.name
-    others = map(cluster.workloads.get, cluster.names.elsewhere(spec.app, spec.own_name))
-    is_shared = any(other is not None and not is_over(cluster, other) for other in others)
-    return f"{spec.app}/{spec.own_name}" if is_shared else spec.own_name
+    return f"{spec.app}/{spec.own_name}" if _means_another(cluster, spec) else spec.own_name
+
+
+def _means_another(cluster: ClusterState, spec: WorkloadSpec) -> bool:
+    """Return whether a workload's own name may lead to another application, by the rule of :func:`meant`."""
+    newest_ms = -1
+    for other in filter(None, map(cluster.workloads.get, cluster.names.elsewhere(spec.app, spec.own_name))):
+        if not is_over(cluster, other):
+            return True
+        newest_ms = max(newest_ms, other.created_ms)
+    ids = cluster.names.of(spec.app, spec.own_name) if newest_ms >= 0 else ()
+    own = [*filter(None, map(cluster.workloads.get, ids))]
+    return bool(own) and all(row.created_ms < newest_ms and is_over(cluster, row) for row in own)
 
 
 def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
