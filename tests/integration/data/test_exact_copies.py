@@ -336,3 +336,26 @@ def test_an_app_with_a_migration_is_restored_while_its_update_lacks_an_image(wor
         finally:
             for app in ("shop", "copy"):
                 world.stratoswarm("rm", app, "--volumes", "--yes")
+
+
+@pytest.mark.docker
+def test_a_migration_that_fails_on_restored_data_runs_once_and_ends_the_restore(world: World, tmp_path: Path):
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image() as image:
+        both = {"image": image, "volumes": ["data:/d"], "pull_policy": "never"}
+        web = f"web{uuid.uuid4().hex[:8]}"
+        once = {"command": ["sh", "-c", "echo ran >> /d/runs; mkdir /d/table"], "restart": "no"}
+        after = {"migrate": {"condition": "service_completed_successfully"}}
+        services = {web: both | {"command": ["sleep", "600"], "depends_on": after}, "migrate": both | once}
+        try:
+            world.stratoswarm_ok("deploy", compose(tmp_path, {"volumes": {"data": None}}, **services))
+            backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
+            assert world.stratoswarm("restore", backup, "--replace").returncode == 1
+            world.stratoswarm_ok("backup", "shop", str(tmp_path / "after.tar"))
+            assert b"\0ran\nran\n\0" in (tmp_path / "after.tar").read_bytes()
+            assert world.stratoswarm("restore", backup, "--as", "copy").returncode == 1
+            assert world.workload("shop%2Fmigrate")["name"] == "shop/migrate"
+        finally:
+            for app in ("shop", "copy"):
+                world.stratoswarm("rm", app, "--volumes", "--yes")

@@ -39,7 +39,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.update_policy import OnFailure, Order
-from swarmlet.model.workload import WorkloadSpec, is_service, own_ports
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, own_ports
 
 #: Phases in which the wanted version may still fail.
 _ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})
@@ -378,6 +378,9 @@ def _released(rollout: Rollout, observed: Now) -> set[int]:
 
 
 def _failed(workload: WorkloadRecord, why: Why, now_ms: int) -> Next:
+    if ends_by_itself(workload.spec) and why.cause.kind != CauseKind.NO_IMAGE:
+        # A task that was repeated has failed; a rollback would run it once more.
+        return Next(_settled(workload.rollout, now_ms), workload.version)
     rollout = replace(workload.rollout, failed=workload.version, reason=why.reason, cause=why.cause)
     if rollout.good is None or workload.spec.update.on_failure is OnFailure.PAUSE:
         return _step_to(workload, replace(rollout, phase=Phase.PAUSED), now_ms)
