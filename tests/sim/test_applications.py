@@ -21,6 +21,7 @@ import pytest
 from hypothesis import HealthCheck as Check
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
@@ -36,6 +37,7 @@ from swarmlet.coordinator.transfers.application_lookup import application_named
 from swarmlet.coordinator.transfers.working_versions import for_backup, whole_spec_of
 from swarmlet.errors import Code, error
 from swarmlet.model.membership import Availability
+from swarmlet.model.pulls import Pulled
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Condition, HealthCheck, ImageHealth, Mode, Port, Together, Volume
 from swarmlet.model.update_policy import UpdatePolicy
@@ -408,3 +410,34 @@ def test_a_backup_at_any_moment_of_a_bad_deployment_has_versions_that_work_with_
         )
 
     live(SHOP | {"web": SHOP["web"]._replace(kind="file")}, story)
+
+
+def test_a_backup_during_the_retry_of_a_bad_deployment_has_no_part_of_the_first_try() -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        app.tags = app.deploy(["cache"], web="sick")
+        await asyncio.sleep(25)
+        assert {name for name, row in app.rows().items() if row.changing} == {"web"}
+        app.deploy(web="sick")
+        await asyncio.sleep(15)
+        assert (app.versions(), app.backed_up()) == ({"cache": "3"}, {"cache": "1", "web": "1"})
+
+    live({"cache": Part("file"), "web": Part("file", {"cache": HEALTHY})}, story)
+
+
+def test_a_backup_has_the_old_settings_and_the_running_image_if_an_update_pins_the_same_tag(monkeypatch):
+    async def story(app: Application) -> None:
+        await app.update(())
+        plain, pin = app._spec, Pulled("sha256:" + "a" * 64)
+        db = replace(plain("db", "1"), pulled=pin, command=("new",))
+        monkeypatch.setattr(app, "_spec", lambda name, tag: db if name == "db" else plain(name, tag))
+        app.deploy(web="sick")
+        await asyncio.sleep(25)
+        cluster = app.brain.cluster
+        rows = {
+            row.spec.name: row for row in for_backup(cluster, application_named(cluster, "app")).workloads
+        }
+        spec = whole_spec_of(cluster, rows["db"])
+        assert (spec.command, spec.pulled) == ((), pin)
+
+    live({"db": SHOP["db"], "web": Part("file")}, story)

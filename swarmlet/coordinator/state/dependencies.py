@@ -78,7 +78,7 @@ class Dependencies:
                 done = (
                     run for run in runs[::-1] if self._is_done(Dependency(name, Condition.SUCCEEDED, run))
                 )
-                if run := next(done, None):
+                if (run := next(done, None)) and not run.stopping:
                     found[name] = run
                     left.append(run)
         return sorted(found.values(), key=lambda run: run.spec.name)

@@ -16,17 +16,18 @@ from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
-from swarmlet.model.states import AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
 def for_backup(cluster: ClusterState, application: Application) -> Application:
     """Return an application with the versions of its services, and the runs of its tasks, that worked."""
     rows = [cluster.workloads.get(row.workload_id, row) for row in application.workloads]
-    changes = [(row, _rolled_back(cluster, row)) for row in _in_open_deployment(rows)]
+    changes = [(row, _rolled_back(cluster, row)) for row in _in_open_deployment(cluster, rows)]
     staying = {exact_image(new.spec) for new, old in changes if _may_have_converted(cluster, new, old)}
     chosen = {row.spec.name: row for row in rows}
-    chosen |= {old.spec.name: old for new, old in changes if exact_image(new.spec) not in staying}
+    for new, old in changes:
+        chosen[old.spec.name] = _with_new_image(new, old) if exact_image(new.spec) in staying else old
     if app := rows[0].spec.app:
         runs = Dependencies(cluster, app).last_successes(chosen.values())
         chosen |= {run.spec.name: run for run in runs}
@@ -38,6 +39,7 @@ def whole_spec_of(cluster: ClusterState, row: WorkloadRecord) -> WorkloadSpec:
     spec, current = cluster.whole_spec(row.workload_id, row.version), cluster.workloads[row.workload_id]
     if row.version != current.version:
         spec = with_schedule_of(with_current_domains(spec, current.spec), current.spec)
+        spec = replace(spec, pulled=row.spec.pulled)
     return replace(spec, replicas=max(1, current.wanted))
 
 
@@ -60,7 +62,7 @@ def version_warnings(cluster: ClusterState, application: Application) -> Iterato
         runs = (cluster.workloads[one] for one in cluster.names.named(row.spec.name))
         if row.version != current.version:
             yield (
-                f"the backup contains version {row.version} of {name}, because the update to version"
+                f"the backup contains version {row.version} of {name}, because the deployment of version"
                 f" {current.version} has not succeeded so far"
             )
         elif _is_unfinished(row):
@@ -78,14 +80,33 @@ def _is_unfinished(row: WorkloadRecord) -> bool:
     return rollout.phase is not Phase.SETTLED and rollout.good is not None and not is_through
 
 
-def _in_open_deployment(rows: Sequence[WorkloadRecord]) -> Iterator[WorkloadRecord]:
-    """Yield the workloads whose updates are unfinished, and those that would be rolled back with them."""
+def _in_open_deployment(cluster: ClusterState, rows: Sequence[WorkloadRecord]) -> Iterator[WorkloadRecord]:
+    """Yield the workloads whose updates are unfinished, and those that were updated with them."""
     undecided = (row for row in rows if _is_unfinished(row) or row.rollout.failed == row.rollout.newest)
     times_ms = {row.rollout.deployed_ms for row in undecided if row.spec.together} - {0}
+    unfinished = [row for row in rows if row.spec.together and _is_unfinished(row)]
     for row in rows:
-        is_new = row.version == row.rollout.newest
-        if _is_unfinished(row) or (row.spec.together and is_new and row.rollout.deployed_ms in times_ms):
+        is_new = row.spec.together and row.rollout.deployed_ms and row.version == row.rollout.newest
+        is_untried = any(_came_after_good(cluster, row, other) for other in unfinished)
+        if _is_unfinished(row) or (is_new and (row.rollout.deployed_ms in times_ms or is_untried)):
             yield row
+
+
+def _came_after_good(cluster: ClusterState, row: WorkloadRecord, other: WorkloadRecord) -> bool:
+    """Return whether a version never ran beside another workload's good one, as when an update is retried."""
+    own = (one.created_ms for one in cluster.of_workload(row.workload_id) if one.version == row.version)
+    began_ms = min(own, default=0)
+    good = [one for one in cluster.of_workload(other.workload_id) if one.version == other.rollout.good]
+    return bool(good) and all(one.state in TERMINAL and one.state_since_ms <= began_ms for one in good)
+
+
+def _with_new_image(new: WorkloadRecord, old: WorkloadRecord) -> WorkloadRecord:
+    """Return the new version; or the old one with the new image, if only one of them pins the same tag."""
+    tag = new.spec.image
+    is_repinned = old.spec.image == tag and tag in {exact_image(new.spec), exact_image(old.spec)}
+    if is_repinned and new.spec.pushed == old.spec.pushed:
+        return replace(old, spec=replace(old.spec, pulled=new.spec.pulled))
+    return new
 
 
 def _rolled_back(cluster: ClusterState, row: WorkloadRecord) -> WorkloadRecord:
