@@ -30,6 +30,10 @@ _REDEPLOYED: Final = (
     "or an older version of stratoswarm. Make your change there, or run  stratoswarm deploy  with the "
     "current file."
 )
+_CHANGED: Final = (
+    "This file is out of date: the app was changed later without saving a file, for example by a restore or "
+    "by an older version of stratoswarm. Deploying this file would undo that."
+)
 _BACK: Final = (
     "The app may differ from this file, because it was rolled back, restored or deployed again later. "
     "Deploying this file would undo that."
@@ -106,6 +110,8 @@ async def file_of(context: Context, ref: str) -> FileView:
     if kept is not None and _is_author(context, kept):
         saved = _opened(context, name, kept)
         moved = await _drift(context, row, saved, kept.at_ms)
+        # Marks cannot tell every restored version from a change, so only the manifests of kubectl are locked.
+        is_locked = moved is Drift.REDEPLOYED and bool(row.spec.pod)
         return FileView(
             text=saved.text,
             variables=saved.variables,
@@ -113,8 +119,8 @@ async def file_of(context: Context, ref: str) -> FileView:
             kept_by=name_of(kept.actor),
             kept_ms=kept.at_ms,
             source=saved.source,
-            read_only=_REDEPLOYED if moved is Drift.REDEPLOYED else saved.read_only,
-            note=_BACK if moved is Drift.BACK else "",
+            read_only=_REDEPLOYED if is_locked else saved.read_only,
+            note="" if is_locked else {Drift.BACK: _BACK, Drift.REDEPLOYED: _CHANGED}.get(moved, ""),
         )
     if row.spec.app and row.spec.kind.needs_engine:  # nothing tells it from an app of a deploy file
         if kept is not None:

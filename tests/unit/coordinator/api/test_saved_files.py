@@ -82,7 +82,7 @@ async def test_the_saved_file_has_only_its_own_variables_and_checks_as_unchanged
     await in_project(tmp_path, steps)
 
 
-async def test_the_file_outlasts_a_stop_and_a_rollback_but_not_a_deployment_without_it(tmp_path) -> None:
+async def test_the_file_outlasts_a_stop_and_a_rollback_and_warns_of_a_deployment_without_it(tmp_path) -> None:
     def steps(shop: Project) -> None:
         shop.deploy({"compose.yaml": COMPOSE})
         file = shop.deploy({"compose.yaml": COMPOSE}, SHELL | {"TAG": "2"})
@@ -93,7 +93,7 @@ async def test_the_file_outlasts_a_stop_and_a_rollback_but_not_a_deployment_with
         shop.api.deployments.start("shop")
         assert shop.file() == file
         shop.api.deployments.apply(shop.request_of(file.text, "TAG=4"))
-        assert "out of date" in shop.file().read_only
+        assert (shop.file().read_only, "out of date" in shop.file().note) == ("", True)
 
     await in_project(tmp_path, steps)
 
