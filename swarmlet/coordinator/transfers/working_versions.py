@@ -97,7 +97,8 @@ def _came_after_good(cluster: ClusterState, row: WorkloadRecord, other: Workload
     own = (one.created_ms for one in cluster.of_workload(row.workload_id) if one.version == row.version)
     began_ms = min(own, default=0)
     good = [one for one in cluster.of_workload(other.workload_id) if one.version == other.rollout.good]
-    return bool(good) and all(one.state in TERMINAL and one.state_since_ms <= began_ms for one in good)
+    last = max(good, key=lambda one: (one.state not in TERMINAL, one.state_since_ms), default=None)
+    return last is not None and last.state is AssignmentState.STOPPED and last.state_since_ms <= began_ms
 
 
 def _with_new_image(new: WorkloadRecord, old: WorkloadRecord) -> WorkloadRecord:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
@@ -9,6 +11,8 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.workloads import versions
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.names import has_failed, oldest_first
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
@@ -16,7 +20,7 @@ from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Dropped
-from swarmlet.model.workload import is_service
+from swarmlet.model.workload import ends_by_itself, is_service
 
 
 async def start(context: Context, name: str) -> DeploymentView:
@@ -34,6 +38,9 @@ async def start(context: Context, name: str) -> DeploymentView:
         for row in rows
         if row.stopping or (is_service(row.spec) and has_failed(cluster, row))
     }
+    tasks = _unfinished_tasks(cluster, [row for row in rows if row.spec.own_name in ended], rows)
+    rows, ended = [tasks.get(row.spec.own_name, row) for row in rows], ended | tasks.keys()
+    newest |= tasks
 
     async def with_histories(plan: deploy.Plan) -> deploy.Plan:
         started = (diff.spec for diff in plan.diffs if diff.change is Change.CREATE)
@@ -42,6 +49,23 @@ async def start(context: Context, name: str) -> DeploymentView:
         return plan._replace(histories=histories)
 
     return await deploy.deploy(context, stored_request(cluster, rows, ended), with_histories)
+
+
+def _unfinished_tasks(
+    cluster: ClusterState, starting: Sequence[WorkloadRecord], rows: Sequence[WorkloadRecord]
+) -> dict[str, WorkloadRecord]:
+    """Return the run to repeat for each failed or stopped task that the starting workloads wait for.
+
+    Services whose update was rolled back get the run that last succeeded, as in a backup.
+    """
+    application = Dependencies(cluster, rows[0].spec.app)
+    good = {run.spec.own_name: run for run in application.last_successes(starting)}
+    awaited = {item.row.spec.own_name for row in starting for item in application.through_tasks(row)}
+    tasks = (row for row in rows if ends_by_itself(row.spec) and row.spec.own_name in awaited)
+    unfinished = {row.spec.own_name: row for row in tasks if row.stopping or has_failed(cluster, row)}
+    if any(map(is_unproven, starting)):  # their new versions need the new run
+        return unfinished
+    return {name: good.get(name, row) for name, row in unfinished.items()}
 
 
 async def remove(context: Context, name: str) -> DeploymentView:

@@ -103,7 +103,7 @@ export function Deployments({ app }) {
   return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} tookMs=${deployments[0].ms} isPast />`}</div>
     <h2>History</h2>
     <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
-      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${shortImage(version.image)})` : ""}`), 6)} again. Volumes, secrets, domains, the backup schedule and the saved file are not rolled back." />`}
+      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${shortImage(version.image)})` : ""}`), 6)} again. Volumes, secrets, tasks, domains, the backup schedule and the saved file are not rolled back." />`}
       <${Failure} why=${task.failure} /></div>
     <${Table} name="Deployments" columns=${["When", "Status", "Duration", "Who", "What changed", "Action"]}>
       ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>

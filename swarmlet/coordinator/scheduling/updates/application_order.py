@@ -88,7 +88,7 @@ def _pod_of(row: WorkloadRecord) -> str:
 
 def _has_old_copy(application: Dependencies, row: WorkloadRecord) -> bool:
     """Return whether a node may have a copy or a run of a workload whose successor is not placed yet."""
-    if row.stopping:
+    if row.stopping or not row.wanted:
         return False
     cluster = application.cluster
     if latest := cluster.latest(row.workload_id):
