@@ -17,7 +17,7 @@ type Spec = {
 };
 type Replica = {
   replica: number; node: string; state: string; since_ms: number; reason: string; restarts: number; stop: boolean; version: number;
-  healthy: boolean | null; cause?: Cause;
+  healthy: boolean | null; cause?: Cause; node_state?: string | null;
 };
 type Update = {
   phase: string; since_ms: number; failed: number | null; reason: string; opens_ms: number | null; obstacle: string | null;

@@ -3,7 +3,7 @@
 import { html, useState } from "./vendor/preact.js";
 import { ask, Refusal } from "./wire.js";
 import { counted, Failure, few, size, Sure, useAnswer, useMay, useTask } from "./parts.js";
-import { nodesOf, pageOf } from "./apps.js";
+import { liveReplicas, nodesOf, pageOf } from "./apps.js";
 import { Icon } from "./icon.js";
 import { modeOf } from "./work.js";
 
@@ -17,6 +17,9 @@ const part = encodeURIComponent;
 const pathOf = (one) => `/v1/workloads/${one.workload_id}`;
 /** @param {Workload} one */
 const isActive = (one) => !ENDED.includes(one.state) && one.state !== "stopping";
+/** A recovered workload stays "stopping" for as long as its lost node cannot confirm the stop. @param {Workload} one */
+const hasStopped = (one) => one.state === "stopped"
+  || (one.state === "stopping" && liveReplicas(one).every((replica) => replica.node_state === "down"));
 /** @param {Workload} one */
 const isService = (one) => !["batch", "cron"].includes(modeOf(one));
 
@@ -80,7 +83,7 @@ export function AppActions({ app, removal }) {
   const task = useTask();
   const isUnrestricted = useMay()("operator", true);
   const close = () => setAsking("");
-  const canStart = app.workloads.some((one) => one.state === "stopped" || (one.state === "failed" && isService(one)));
+  const canStart = app.workloads.some((one) => hasStopped(one) || (one.state === "failed" && isService(one)));
   const start = () => task.run("Starting ...", () => ask("POST", `/v1/applications/${part(app.name)}/start`, {}));
   /** @param {boolean} withData */
   const removeApp = (withData) => removal.run(`Removing ${app.name} ...`, async () => {
