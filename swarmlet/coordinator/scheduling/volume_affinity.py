@@ -14,6 +14,7 @@ from typing import Final
 from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on
+from swarmlet.coordinator.state.names import is_earlier_run
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -27,7 +28,7 @@ def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     """Return the node that has the volumes of a replica; ``None`` when the replica may start anywhere."""
     moved = workload.rollout.moved.get(replica)
     is_tied = _is_tied(cluster, workload, replica)
-    if not is_tied and moved is None:
+    if (not is_tied and moved is None) or is_earlier_run(cluster, workload):
         return None
     record = cluster.latest(workload.workload_id).get(replica)
     if replica in workload.rollout.left and _epoch(record) <= workload.rollout.left[replica]:

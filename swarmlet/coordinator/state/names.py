@@ -101,6 +101,11 @@ def is_replaced(cluster: ClusterState, workload: WorkloadRecord) -> bool:
     return any(other.created_ms > workload.created_ms for other in others)
 
 
+def is_earlier_run(cluster: ClusterState, workload: WorkloadRecord) -> bool:
+    """Return whether a workload has ended by itself, and a newer one has taken its name and its volumes."""
+    return not workload.stopping and is_replaced(cluster, workload) and is_over(cluster, workload)
+
+
 def shown_name(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the shortest name that means this workload alone: ``db``, or ``blog/db`` beside ``shop/db``."""
     if not spec.app:

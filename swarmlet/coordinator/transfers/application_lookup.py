@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.names import is_earlier_run, is_over, oldest_first
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.membership import PAST
@@ -54,9 +54,18 @@ def node_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     """Return the node that has the volumes of a replica, also those that only its image declares."""
     if home := home_of(cluster, workload, replica):
         return home
+    if is_earlier_run(cluster, workload):  # its volumes may have moved since
+        return home_for(cluster, [(workload.spec.name, replica)])
     record = cluster.latest(workload.workload_id).get(replica)
     node = None if record is None or not workload.spec.together else cluster.nodes.get(record.node_uid)
     return None if node is None or node.state in PAST else node
+
+
+def home_for(cluster: ClusterState, replicas: Iterable[tuple[str, int]]) -> NodeRecord | None:
+    """Return the member that has the newest data of some replicas, by their workloads' names."""
+    uses = [(used_ms, uid) for key in replicas for uid, used_ms in cluster.homes.last_used(*key).items()]
+    home = cluster.nodes[max(uses)[1]] if uses else None
+    return None if home is None or home.state in PAST else home
 
 
 def owner_of(spec: WorkloadSpec, replica: int, place: int | str) -> Owner:

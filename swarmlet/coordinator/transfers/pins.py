@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import HEARD_OF
+from swarmlet.coordinator.transfers.application_lookup import home_for
 from swarmlet.coordinator.transfers.move_plans import choose_node
-from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of, home_for
+from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import sources_of
 from swarmlet.model.pins import is_pinned_to, pin_of, without_pins

@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.application_lookup import ON, owner_of, volumes_on
+from swarmlet.coordinator.transfers.application_lookup import ON, home_for, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.steps import Replica
@@ -195,13 +195,6 @@ def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[
         for number in range(spec.replicas)
         if (own.together and spec.together) or owners(spec, number) & {key, *owners(own, key[1])}
     }
-
-
-def home_for(cluster: ClusterState, replicas: Iterable[tuple[str, int]]) -> NodeRecord | None:
-    """Return the member that has the newest data of some replicas, by their workloads' names."""
-    uses = [(used_ms, uid) for key in replicas for uid, used_ms in cluster.homes.last_used(*key).items()]
-    home = cluster.nodes[max(uses)[1]] if uses else None
-    return None if home is None or home.state in PAST else home
 
 
 def _node_for(

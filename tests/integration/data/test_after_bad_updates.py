@@ -121,3 +121,41 @@ def test_an_app_starts_with_the_migration_that_worked_after_a_later_one_failed(w
             assert "worked" in world.stratoswarm_ok("logs", "migrate")
         finally:
             world.stratoswarm("rm", "shop")
+
+
+@pytest.mark.docker
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("volumes", [[], ["state:/s"]], ids=["without data", "with data"])
+def test_earlier_runs_of_a_migration_do_not_tie_an_app_to_their_node(world: World, tmp_path: Path, volumes):
+    web, migrate = (f"{name}{uuid.uuid4().hex[:8]}" for name in ("web", "migrate"))
+
+    def deploy(program: str) -> int:
+        after = {migrate: {"condition": "service_completed_successfully"}}
+        services = {
+            migrate: {"image": image, "command": ["sh", "-c", program], "volumes": volumes},
+            web: {"image": image, "command": ["sleep", "600"], "volumes": ["data:/d"], "depends_on": after},
+        }
+        file = compose(tmp_path, {"volumes": {"data": None, "state": None}}, **services)
+        return world.stratoswarm("deploy", file).returncode
+
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image() as image:
+        try:
+            assert deploy("echo one") == 0
+            world.stratoswarm_ok("backup", "shop", first := str(tmp_path / "first.tar"))
+            world.stratoswarm_ok("restore", first, "--replace")
+            assert (deploy("echo two"), deploy("exit 1")) == (0, 1)
+            lost = nodes(world, "b", "c", allow=("--allow", "docker"))["b"]
+            world.stratoswarm("migrate", "shop", "--to", "b")  # the failed migration fails again
+            world.stratoswarm_ok("nodes", "rm", "a")
+            world.stratoswarm_ok("backup", "shop", second := str(tmp_path / "second.tar"))
+
+            lost.kill()
+            world.wait_state("b", "down")
+            world.stratoswarm_ok("restore", second, "--replace", "--to", "c")
+            assert world.workload(web)["spec"]["together"]["after"]
+            world.stratoswarm_ok("nodes", "rm", "b")
+            assert (deploy("echo three"), world.view("apps")["items"][0]["nodes"]) == (0, ["c"])
+        finally:
+            world.stratoswarm("rm", "shop", "--volumes", "--yes")
