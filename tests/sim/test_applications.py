@@ -412,7 +412,7 @@ def test_a_backup_at_any_moment_of_a_bad_deployment_has_versions_that_work_with_
     live(SHOP | {"web": SHOP["web"]._replace(kind="file")}, story)
 
 
-def test_a_backup_during_the_retry_of_a_bad_deployment_has_no_part_of_the_first_try() -> None:
+def test_no_part_of_a_bad_deployment_outlasts_its_retry_in_a_backup_or_after_the_rollback() -> None:
     async def story(app: Application) -> None:
         await app.update(())
         app.tags = app.deploy(["cache"], web="sick")
@@ -421,6 +421,7 @@ def test_a_backup_during_the_retry_of_a_bad_deployment_has_no_part_of_the_first_
         app.deploy(web="sick")
         await asyncio.sleep(15)
         assert (app.versions(), app.backed_up()) == ({"cache": "3"}, {"cache": "1", "web": "1"})
+        await app.settles({"cache": "1", "web": "1"})
 
     live({"cache": Part("file"), "web": Part("file", {"cache": HEALTHY})}, story)
 

@@ -16,14 +16,14 @@ from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
-from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
 def for_backup(cluster: ClusterState, application: Application) -> Application:
     """Return an application with the versions of its services, and the runs of its tasks, that worked."""
     rows = [cluster.workloads.get(row.workload_id, row) for row in application.workloads]
-    changes = [(row, _rolled_back(cluster, row)) for row in _in_open_deployment(cluster, rows)]
+    changes = [(row, _rolled_back(cluster, row)) for row in _in_open_deployment(rows)]
     staying = {exact_image(new.spec) for new, old in changes if _may_have_converted(cluster, new, old)}
     chosen = {row.spec.name: row for row in rows}
     for new, old in changes:
@@ -80,25 +80,14 @@ def _is_unfinished(row: WorkloadRecord) -> bool:
     return rollout.phase is not Phase.SETTLED and rollout.good is not None and not is_through
 
 
-def _in_open_deployment(cluster: ClusterState, rows: Sequence[WorkloadRecord]) -> Iterator[WorkloadRecord]:
+def _in_open_deployment(rows: Sequence[WorkloadRecord]) -> Iterator[WorkloadRecord]:
     """Yield the workloads whose updates are unfinished, and those that were updated with them."""
     undecided = (row for row in rows if _is_unfinished(row) or row.rollout.failed == row.rollout.newest)
     times_ms = {row.rollout.deployed_ms for row in undecided if row.spec.together} - {0}
-    unfinished = [row for row in rows if row.spec.together and _is_unfinished(row)]
     for row in rows:
-        is_new = row.spec.together and row.rollout.deployed_ms and row.version == row.rollout.newest
-        is_untried = any(_came_after_good(cluster, row, other) for other in unfinished)
-        if _is_unfinished(row) or (is_new and (row.rollout.deployed_ms in times_ms or is_untried)):
+        is_new = row.spec.together and row.version == row.rollout.newest
+        if _is_unfinished(row) or (is_new and row.rollout.deployed_ms in times_ms):
             yield row
-
-
-def _came_after_good(cluster: ClusterState, row: WorkloadRecord, other: WorkloadRecord) -> bool:
-    """Return whether a version never ran beside another workload's good one, as when an update is retried."""
-    own = (one.created_ms for one in cluster.of_workload(row.workload_id) if one.version == row.version)
-    began_ms = min(own, default=0)
-    good = [one for one in cluster.of_workload(other.workload_id) if one.version == other.rollout.good]
-    last = max(good, key=lambda one: (one.state not in TERMINAL, one.state_since_ms), default=None)
-    return last is not None and last.state is AssignmentState.STOPPED and last.state_since_ms <= began_ms
 
 
 def _with_new_image(new: WorkloadRecord, old: WorkloadRecord) -> WorkloadRecord:

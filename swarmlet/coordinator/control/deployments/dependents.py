@@ -10,10 +10,11 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.features import ORDER
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import ends_by_itself
 
 _GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
@@ -72,6 +73,20 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
 def _was_stopped(cluster: ClusterState, name: str) -> bool:
     rows = [cluster.workloads[key] for key in cluster.names.named(name)]
     return bool(rows) and max(rows, key=lambda row: row.created_ms).stopping
+
+
+def carried_over(diffs: Sequence[Difference]) -> list[WorkloadRecord]:
+    """Return the other parts of an unfinished deployment that is retried; they roll back with the retry."""
+    rows = [
+        (diff.change, diff.row) for diff in diffs if diff.row and diff.spec.together and not diff.spec.pod
+    ]
+    retried_ms = {
+        row.rollout.deployed_ms for change, row in rows if change is Change.UPDATE and is_unproven(row)
+    }
+    kept = (row for change, row in rows if change in {Change.UNCHANGED, Change.ADJUST})
+    return [
+        row for row in kept if row.rollout.deployed_ms in retried_ms and row.version == row.rollout.newest
+    ]
 
 
 def old_agent_warning(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> str:

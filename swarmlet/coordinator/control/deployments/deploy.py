@@ -33,7 +33,11 @@ from swarmlet.coordinator.control.deployments.applications import (
 )
 from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
 from swarmlet.coordinator.control.deployments.compose_starts import settled
-from swarmlet.coordinator.control.deployments.dependents import old_agent_warning, with_dependents
+from swarmlet.coordinator.control.deployments.dependents import (
+    carried_over,
+    old_agent_warning,
+    with_dependents,
+)
 from swarmlet.coordinator.control.deployments.differences import Difference, differences, left_volumes
 from swarmlet.coordinator.control.deployments.host_changes import (
     host_warnings,
@@ -429,8 +433,10 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
             lasts = with_settings_change(diff.row.spec, diff.row.spec, stored) != diff.row.spec
             adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored, lasts or UNSET))
+    now_ms = context.services.clock.wall_ms()
+    steer += (steer_of(row, replace(row.rollout, deployed_ms=now_ms)) for row in carried_over(diffs))
     return Deploy(
-        at_ms=context.services.clock.wall_ms(),
+        at_ms=now_ms,
         actor=context.actor,
         key=context.key,
         intent=context.intent(request, secret=any(map(all_env, request.workloads))),
