@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import Final
 
@@ -295,10 +295,10 @@ async def copy_to_lender(
     """Copy the parts of a backup from their senders to the node that lends a folder."""
     await reserve_folder(steps, archive.name, archive.folder)
     receiver = ReceiveTarget(archive.name, archive.folder)
-    for source, sender in sources.items():
+    for index, (source, sender) in enumerate(sources.items()):
         what = "the configuration" if source == COORDINATOR else f"the data on {source}"
         job.report(f"copying {what}" + ("" if source == lender.name else f" to {lender.name}"))
-        job.is_stalled = partial(_is_down, steps.cluster, source)
+        job.is_stalled = partial(_is_any_down, steps.cluster, [*sources][index:])
         async with steps.watching(lender.node_uid, archive.name, job.progress):
             await steps.copy(sender, lender.node_uid, receiver, patience_s=PATIENCE_S)
     job.is_stalled = lambda: False
@@ -311,5 +311,5 @@ async def write_archive(steps: Steps, lender: NodeRecord, archive: ArchiveTarget
         return await steps.ask(lender.node_uid, archive, Written)
 
 
-def _is_down(cluster: ClusterState, name: str) -> bool:
-    return any(node.name == name and node.state is NodeState.DOWN for node in cluster.nodes.values())
+def _is_any_down(cluster: ClusterState, names: Collection[str]) -> bool:
+    return any(node.state is NodeState.DOWN and node.name in names for node in cluster.nodes.values())
