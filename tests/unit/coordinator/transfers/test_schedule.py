@@ -111,3 +111,22 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
             transfers.notes()[-1].summary
             == "the scheduled backups of shop do not include db, which is stopped"
         )
+
+
+async def test_a_backup_waits_for_an_update_but_not_for_ever(tmp_path, monkeypatch):
+    async with api(tmp_path) as client:
+        parts, db = client.parts, {**DB, "backup": {"schedule": "* * * * *", "folder": "shelf"}}
+        await ready(client, "a")
+        await deploy(client, db)
+        await placed(client, "db", 1)
+        (node,) = parts.cluster.nodes.values()
+        await parts.state_writer.apply(
+            volumes_command(node, (Kept("db", 0, "data", 1, 0, 1),), parts.clock.wall_ms())
+        )
+        await deploy(client, {**db, "env": {"VERSION": "2"}})
+        transfers = services_of(parts, client.nodes, QuietMesh()).transfers
+        transfers.look()
+        assert len(transfers.jobs.views()) == 0
+        monkeypatch.setattr(schedule, "_UPDATE_WAIT_S", 0)
+        transfers.look()
+        assert len(transfers.jobs.views()) == 1
