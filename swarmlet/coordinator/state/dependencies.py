@@ -7,7 +7,7 @@ that have ended, and knows no versions. So each assignment says what only the cl
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -17,7 +17,7 @@ from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Condition, StartOrder, Together
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 class Dependency(NamedTuple):
@@ -143,6 +143,12 @@ class Dependencies:
         is_of_failed_version = row.rollout.phase is Phase.REVERTING and ends_by_itself(dependency.row.spec)
         never_comes = is_over(self.cluster, dependency.row) or self.failed_task(dependency) is not None
         return is_of_failed_version or never_comes
+
+
+def awaited_among(specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
+    """Return those of some workloads that one of them waits for."""
+    names = {name for spec in specs if spec.together for name in spec.together.after}
+    return [spec for spec in specs if spec.together and not names.isdisjoint(spec.together.names)]
 
 
 def is_unproven(row: WorkloadRecord) -> bool:

@@ -12,6 +12,7 @@ from swarmlet.coordinator.scheduling.colocation import total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import ON, home_for, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
@@ -177,9 +178,7 @@ def refuse_parting(
 
 def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[str]:
     """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
-    awaited = {name for spec in specs if spec.together for name in spec.together.after}
-    needed = (spec for spec in specs if spec.together and not awaited.isdisjoint(spec.together.names))
-    if names := sorted(spec.own_name for spec in needed if ends_by_itself(spec)):
+    if names := sorted(spec.own_name for spec in awaited_among(specs) if ends_by_itself(spec)):
         yield (
             f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may fail"
             " or add data twice"

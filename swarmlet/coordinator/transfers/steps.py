@@ -17,6 +17,7 @@ from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.old_copies import without_late_uses
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -215,11 +216,11 @@ class Steps:
     async def repeat_awaited(self, workload_ids: Iterable[str]) -> None:
         """Run finished workloads again if others depend on them: a node knows only its own."""
         rows = [self.cluster.workloads[workload_id] for workload_id in dict.fromkeys(workload_ids)]
-        awaited = {name for row in rows if row.spec.together for name in row.spec.together.after}
+        awaited = awaited_among([row.spec for row in rows])
         again = tuple(
             Asked(row.workload_id, row.spec, row.env, at_once=True)
             for row in rows
-            if row.spec.together and awaited & {*row.spec.together.names} and not row.stopping
+            if row.spec in awaited and not row.stopping
             if any(record.state in ENDED_ITSELF for record in self.cluster.latest(row.workload_id).values())
         )
         if again:
