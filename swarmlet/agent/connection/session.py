@@ -492,9 +492,8 @@ class Session:
         outcome = _VERDICTS.get(reason, ev.Outcome.LOST)
         if reason == "certificate-refused" and "revoked" in detail:
             outcome = ev.Outcome.REVOKED
-        if self.state is State.LEAVING and outcome in {ev.Outcome.REVOKED, ev.Outcome.REFUSED}:
-            # The cluster was told, or refuses the node before the goodbye arrived: in both cases the node has
-            # left.
+        if self.state is State.LEAVING and outcome is ev.Outcome.REVOKED:
+            # After any other refusal the node is still a member, perhaps with a newer certificate.
             return ev.Outcome.LEFT
         return outcome
 

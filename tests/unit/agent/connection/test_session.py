@@ -276,7 +276,14 @@ def test_leaving_asked_during_the_greeting_is_said_after_the_welcome():
 
 @pytest.mark.parametrize("reason", ["revoked", "certificate-refused"])
 def test_a_denied_certificate_after_leave_means_it_left(reason):
-    assert ready().feed(LeaveAsked(), Closed(reason, "")).end.outcome is Outcome.LEFT
+    assert ready().feed(LeaveAsked(), Closed(reason, "it was revoked")).end.outcome is Outcome.LEFT
+
+
+@pytest.mark.parametrize(
+    "event", [Goodbye("superseded-certificate"), Closed("certificate-refused", "it has expired")]
+)
+def test_an_outdated_certificate_does_not_confirm_a_leave(event):
+    assert ready().feed(LeaveAsked(), event).end.outcome is Outcome.REFUSED
 
 
 @pytest.mark.parametrize(
