@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 from typing import IO
 
-#: Above this number one flush of all disks is quicker than one for each file.
+#: Above this number one flush of the whole file system is quicker than one for each file.
 _FEW_FILES = 32
 _MFD_CLOEXEC = 1
 
@@ -56,6 +56,27 @@ def sync(path: str | Path) -> None:
         os.close(handle)
 
 
+def sync_file_system(directory: str | Path) -> None:
+    """Flush the file system of a directory, without waiting for other disks, which may be slow or hang.
+
+    Raises:
+        OSError: The data cannot be flushed.
+    """
+    try:
+        import ctypes  # noqa: PLC0415 - an idle agent does not need its memory
+
+        syncfs = ctypes.CDLL(None, use_errno=True).syncfs
+        handle = os.open(directory, os.O_RDONLY)
+    except (ImportError, AttributeError, PermissionError):  # a Python without libffi, or a closed directory
+        os.sync()
+        return
+    try:
+        if syncfs(handle):
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(directory))
+    finally:
+        os.close(handle)
+
+
 def release_pages(file: IO[bytes]) -> None:
     """Drop the cached pages that are on the disk, and begin to write the others, to shorten a sync."""
     file.flush()
@@ -72,7 +93,7 @@ def sync_tree(top: str | Path) -> None:
     """
     files = [Path(folder, name) for folder, _, names in os.walk(top) for name in names]
     if len(files) > _FEW_FILES:
-        os.sync()
+        sync_file_system(top)
         return
     for file in files:
         if file.is_file() and not file.is_symlink():

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.model.folder_listing import is_alike
+from swarmlet.system.private_files import sync_file_system
 from swarmlet.transfer.messages import EntryKind
 from swarmlet.transfer.tree_editor import examine
 from swarmlet.transfer.tree_reader import Item, directory_items
@@ -62,7 +63,8 @@ def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
     finally:
         for draft in drafts:
             _remove(draft)
-    os.sync()
+    for _, target in pairs:
+        sync_file_system(target)
     return losses
 
 

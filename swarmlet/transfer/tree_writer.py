@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import IO, Final
 
-from swarmlet.system.private_files import release_pages
+from swarmlet.system.private_files import release_pages, sync_file_system
 from swarmlet.transfer.holes import data_ranges
 from swarmlet.transfer.messages import Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
@@ -56,7 +56,7 @@ def write_directory(items: Iterable[Item], path: str, user: int | None = None) -
     # A directory may be read-only, and each new file in it changes its time and inherits its access list.
     for entry in reversed(folders):
         writer.describe(entry)
-    os.sync()
+    sync_file_system(path)
     return writer.losses()
 
 
