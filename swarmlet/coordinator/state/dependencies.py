@@ -145,9 +145,11 @@ class Dependencies:
         return is_of_failed_version or never_comes
 
 
-def awaited_among(specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
-    """Return those of some workloads that one of them waits for."""
-    names = {name for spec in specs if spec.together for name in spec.together.after}
+def awaited_among(
+    specs: Sequence[WorkloadSpec], by: Sequence[WorkloadSpec] | None = None
+) -> list[WorkloadSpec]:
+    """Return those of some workloads that one of them waits for, or one of ``by``."""
+    names = {name for spec in (specs if by is None else by) if spec.together for name in spec.together.after}
     return [spec for spec in specs if spec.together and not names.isdisjoint(spec.together.names)]
 
 

@@ -13,7 +13,12 @@ from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.application_lookup import Application, owners_by_node, volumes_on
+from swarmlet.coordinator.transfers.application_lookup import (
+    Application,
+    is_scaled_to_zero,
+    owners_by_node,
+    volumes_on,
+)
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
@@ -101,7 +106,8 @@ def without_command(cluster: ClusterState, application: Application) -> list[str
 
 def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
     """Return the stopped services of a running application that have volumes, which its backups lack."""
-    app, copied = application.workloads[0].spec.app, {row.spec.name for row in application.workloads}
+    app = application.workloads[0].spec.app
+    copied = {row.spec.name for row in application.workloads if not is_scaled_to_zero(row)}
     newest = {row.spec.own_name: row for row in oldest_first(cluster, app)} if app else {}
     left = (row for row in newest.values() if row.spec.name not in copied and not row.rollout.dropped)
     return [

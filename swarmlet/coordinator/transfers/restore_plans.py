@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -174,6 +174,29 @@ def refuse_parting(
             if name != node.name:
                 detail = f"{key[0]}/{key[2]} would stay on {name}, while its workload would go to {node.name}"
                 raise invalid_request(detail, "omit  --to,  or omit  --only  to restore all volumes")
+
+
+def staying_idle(cluster: ClusterState, specs: Sequence[WorkloadSpec], names: Collection[str]) -> set[str]:
+    """Return the workloads, of those without replicas in a backup, that a restore does not start.
+
+    It starts those that have replicas now, and those that a starting workload waits for.
+    """
+    rows = filter(None, (current_workload(cluster, spec) for spec in specs))
+    idle = {spec.own_name for spec in specs} & {*names} - {row.spec.own_name for row in rows if row.wanted}
+    while needed := idle & {
+        spec.own_name for spec in awaited_among(specs, [one for one in specs if one.own_name not in idle])
+    }:
+        idle -= needed
+    return idle
+
+
+def idle_warnings(names: Collection[str]) -> Iterator[str]:
+    """Yield a warning if a restore does not start some workloads."""
+    if names:
+        yield (
+            f"{few(sorted(names), 5)} had no replicas when the backup was made, and will not be started; to"
+            " start a service, run  stratoswarm scale APP/NAME 1"
+        )
 
 
 def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[str]:

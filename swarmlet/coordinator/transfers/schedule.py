@@ -55,6 +55,8 @@ class _Try(NamedTuple):
     began_ms: int
     failures: int
     last_failure: str
+    #: The command that makes the same backup.
+    command: str
 
     @property
     def failure(self) -> str:
@@ -161,7 +163,9 @@ class Transfers:
             return False
         last = self._tries.get(name)
         failure = last.failure if last and last.job.view.code else ""
-        self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure)
+        app, node = application.workloads[0].spec.app or name, policy.node and f" --node {policy.node}"
+        command = f"stratoswarm backup {app} --folder {policy.folder}{node}"
+        self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure, command)
         return True
 
     @property
@@ -179,7 +183,8 @@ class Transfers:
         for name, since_s in self._due.items():
             key, subject = f"backup:{name}", f"the scheduled backup of {name}"
             if name in self._tries and (failure := self._tries[name].failure):
-                notes.append(Note(key, f"{subject} failed, and will be retried", failure))
+                step = f"fix the cause; then, to back up right away:  {self._tries[name].command}"
+                notes.append(Note(key, f"{subject} failed, and will be retried", failure, step))
             elif (awaited := self._awaited[name]) and now_s - since_s > _COMMAND_WAIT_S:
                 why = f"{few(awaited, 3)} must be running for its backup command, but is not"
                 notes.append(
@@ -198,7 +203,7 @@ class Transfers:
                 summary = (
                     f"the scheduled backups of {name} do not include {few(stopped, 3)}, which is stopped"
                 )
-                step = "deploy that workload again, or remove it from the file and deploy with --prune"
+                step = "start or scale up that workload, or remove it from the file and deploy with --prune"
                 notes.append(Note(f"backup-partial:{name}", summary, step=step))
         notes += filter(None, [self.failed_cluster_backup])
         return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)

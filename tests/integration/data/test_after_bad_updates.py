@@ -159,3 +159,30 @@ def test_earlier_runs_of_a_migration_do_not_tie_an_app_to_their_node(world: Worl
             assert (deploy("echo three"), world.view("apps")["items"][0]["nodes"]) == (0, ["c"])
         finally:
             world.stratoswarm("rm", "shop", "--volumes", "--yes")
+
+
+@pytest.mark.docker
+def test_a_restore_does_not_start_a_service_that_was_scaled_to_zero(world: World, tmp_path: Path):
+    def replicas(app: str) -> int:
+        return world.workload(f"{app}%2Fmailer")["running"]
+
+    world.start_coordinator()
+    nodes(world, "a", allow=("--allow", "docker"))
+    with shell_image() as image:
+        sleeps = {"image": image, "command": ["sleep", "600"], "restart": "always"}
+        services = {f"db{uuid.uuid4().hex[:8]}": sleeps | {"volumes": ["data:/d"]}, "mailer": sleeps}
+        try:
+            world.stratoswarm_ok("deploy", compose(tmp_path, {"volumes": {"data": None}}, **services))
+            world.stratoswarm_ok("scale", "mailer", "0")
+            backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
+            for app, options in (("shop", ["--replace"]), ("copy", ["--as", "copy"])):
+                done = world.stratoswarm("restore", backup, *options)
+                assert (done.returncode, "mailer had no replicas" in done.stderr) == (0, True), done.stderr
+                assert replicas(app) == 0
+                world.stratoswarm_ok("scale", f"{app}/mailer", "1")
+                assert replicas(app) == 1
+            world.stratoswarm_ok("restore", backup, "--replace")
+            assert replicas("shop") == 1
+        finally:
+            for app in ("shop", "copy"):
+                world.stratoswarm("rm", app, "--volumes", "--yes")

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
@@ -63,6 +64,7 @@ class Restore(NamedTuple):
         specs: Its workloads.
         owners: The replica for each of its trees.
         notes: The pins that change.
+        idle: The own names of the workloads that it places like the others, but does not start.
     """
 
     context: Context
@@ -70,13 +72,15 @@ class Restore(NamedTuple):
     specs: Sequence[WorkloadSpec]
     owners: dict[str, Owner]
     notes: tuple[str, ...]
+    idle: tuple[str, ...]
 
     @classmethod
     async def checked(
         cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
     ) -> Restore:
         """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
-        deployment, specs = await kept_settings.checked(context, request.deployment)
+        were_idle = request.deployment.idle or ()
+        deployment, specs = await kept_settings.checked(context, replace(request.deployment, idle=UNSET))
         cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
@@ -85,11 +89,12 @@ class Restore(NamedTuple):
         claim(spec.name for spec in specs)
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
-        return await cls(context, request, specs, owners, ()).with_pins()
+        idle = tuple(sorted(restore_plans.staying_idle(cluster, specs, were_idle)))
+        return await cls(context, request, specs, owners, (), idle).with_pins()
 
     async def with_pins(self) -> Restore:
         """Return this restore without the pins that would keep a workload from its data."""
-        context, request, specs, owners, _ = self
+        context, request, specs, owners, *_ = self
         cluster, wanted, deployment = context.services.cluster, self._wanted, request.deployment
         if request.only and (rows := _current_rows(cluster, specs)):  # their versions stay
             running = {row.spec.name: row.spec for row in rows}
@@ -105,7 +110,7 @@ class Restore(NamedTuple):
             return self
         request = replace(request, deployment=pins.pinned(deployment, nodes))
         repinned = await deploy.checked_specs(context, request.deployment)
-        return Restore(context, request, repinned, owners, pins.notes_of(specs, nodes))
+        return self._replace(request=request, specs=repinned, notes=pins.notes_of(specs, nodes))
 
     @property
     def _wanted(self) -> NodeRecord | None:
@@ -123,7 +128,7 @@ class Restore(NamedTuple):
 
     def plan(self) -> RestorePlan:
         """Choose the node for each tree."""
-        context, request, specs, owners, notes = self
+        context, request, specs, owners, notes, idle = self
         cluster = context.services.cluster
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
         if request.only:
@@ -136,7 +141,8 @@ class Restore(NamedTuple):
             warnings=(
                 *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
                 *kept_settings.domain_warnings(cluster, running or specs),
-                *restore_plans.repeat_warnings(running or specs),
+                *restore_plans.repeat_warnings([one for one in running or specs if one.own_name not in idle]),
+                *restore_plans.idle_warnings(idle),
             ),
         )
 
@@ -145,7 +151,7 @@ class Restore(NamedTuple):
 
         The work calls ``guard`` before it stops anything, which raises to prevent that.
         """
-        context, request, specs, owners, _ = self
+        context, request, specs, owners, *_ = self
         await refuse_missing(context, specs)
         places: Places = {}
         for tree in sorted(owners.keys() & request.nodes.keys()):
@@ -161,7 +167,7 @@ def _current_rows(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> list[
 
 async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], None], job: Job) -> None:
     """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
-    context, request, specs, _, changed_pins = checked
+    context, request, specs, _, changed_pins, idle = checked
     steps, cluster = context.services.transfers.steps, context.services.cluster
     is_kept = request.only and bool(_current_rows(cluster, specs)) and not changed_pins
     found = () if is_kept else await _fetch_images(context, request, specs, places, job)
@@ -195,7 +201,8 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                     for row in rows
                 )
             else:
-                items = (await deploy.deploy(context, replace(request.deployment, found=found))).items
+                deployment = replace(request.deployment, found=found, idle=request.deployment.idle or idle)
+                items = (await deploy.deploy(context, deployment)).items
             await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
             await steps.begin_waiting(() if request.only else (row.workload_id for row in rows))
             await new_pins.make_final(context, items)

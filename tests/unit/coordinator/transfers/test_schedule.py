@@ -74,6 +74,7 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
         (note,) = await until(lambda: transfers.look() or transfers.notes())
         assert "failed, and will be retried" in note.summary
         assert "no node shares a host folder named shelf" in note.detail
+        assert note.step.endswith("  stratoswarm backup shop --folder shelf")
         transfers.look()
         assert len(transfers.jobs.views()) == 2
         monkeypatch.setattr(schedule, "_RETRY_S", 0.0)
@@ -83,7 +84,10 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
         await until(lambda: transfers.look() or not transfers.notes())
 
 
-async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped_one(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("verb", "body"), [("stop", None), ("scale", {"replicas": 0})])
+async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped_one(
+    tmp_path, monkeypatch, verb, body
+):
     async with api(tmp_path) as client:
         parts, policy = client.parts, {"schedule": "* * * * *", "folder": "shelf"}
         await ready(client, "a")
@@ -104,7 +108,7 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
             "db must be running for its backup command, but is not"
         ]
         assert not transfers.jobs.views()
-        await client.ask("POST", "/v1/workloads/db/stop")
+        await client.ask("POST", f"/v1/workloads/db/{verb}", body)
         transfers.look()
         assert len(transfers.jobs.views()) == 1
         assert (
