@@ -442,3 +442,15 @@ def test_a_backup_has_the_old_settings_and_the_running_image_if_an_update_pins_t
         assert (spec.command, spec.pulled) == ((), pin)
 
     live({"db": SHOP["db"], "web": Part("file")}, story)
+
+
+def test_the_constraints_of_an_earlier_run_of_a_task_do_not_keep_an_app_from_moving(monkeypatch) -> None:
+    async def story(app: Application) -> None:
+        plain = app._spec
+        pinned = {("schema", "1"): replace(plain("schema", "1"), constraints=("name==a",))}
+        monkeypatch.setattr(app, "_spec", lambda name, tag: pinned.get((name, tag)) or plain(name, tag))
+        await app.update(())
+        await app.update(["schema"])
+        await app.move()
+
+    live({"schema": Part("task"), "web": Part("file", {"schema": SUCCEEDED})}, story)

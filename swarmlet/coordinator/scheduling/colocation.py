@@ -21,6 +21,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost
+from swarmlet.coordinator.state.names import is_earlier_run
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -103,10 +104,10 @@ def runs_on(app: str) -> str:
 
 
 def members_of(cluster: ClusterState, app: str) -> Iterator[WorkloadRecord]:
-    """Yield the workloads of an application that run together."""
+    """Yield the workloads of an application that run together, without earlier runs of its tasks."""
     for workload_id in cluster.names.of_app(app):
         workload = cluster.workloads[workload_id]
-        if workload.spec.together and not workload.stopping:
+        if workload.spec.together and not workload.stopping and not is_earlier_run(cluster, workload):
             yield workload
 
 

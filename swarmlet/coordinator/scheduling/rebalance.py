@@ -103,7 +103,8 @@ def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
 
 def crowded_out(cluster: ClusterState, workload: WorkloadRecord) -> Move | None:
     """Return the next move of a replica of a workload, or ``None`` when no node suits one better."""
-    if workload.stopping or stays(workload) or not is_well(cluster, workload, None):
+    is_tied = stays(workload) or workload.spec.mode is Mode.DAEMON
+    if workload.stopping or is_tied or not is_well(cluster, workload, None):
         return None
     return _best_move(cluster, workload)
 

@@ -13,7 +13,7 @@ from swarmlet.client.polling import wait_until
 from swarmlet.errors import Code, Exit, error
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, WorkloadView
-from swarmlet.model.workload import RestartPolicy
+from swarmlet.model.workload import keeps_running
 
 
 def add_rebalance(parser: Parser) -> None:
@@ -22,8 +22,7 @@ def add_rebalance(parser: Parser) -> None:
     parser.add_argument(
         "workload",
         nargs="*",
-        help="the workloads to move, by name, ID or a unique prefix (default: all that run with  --restart "
-        "always)",
+        help="the workloads to move, by name, ID or a unique prefix (default: all services)",
     )
     parser.set_defaults(run=rebalance)
 
@@ -36,16 +35,17 @@ def rebalance(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     names = args.workload or _services(api, render)
     moved = sum(_spread(api, name, render) for name in names)
     if not moved:
-        render.say("nothing to move: no other node suits these workloads better")
+        render.say(
+            "nothing to move: no other node is better, or the workloads have volumes, must run with their"
+            " app, or are not fully running"
+        )
     return Exit.DONE
 
 
 def _services(api: Api, render: Renderer) -> list[str]:
     """Return the workloads that can move without harm; print how many cannot."""
     workloads = api.workloads.list().items
-    services = [
-        workload.workload_id for workload in workloads if workload.spec.restart is RestartPolicy.ALWAYS
-    ]
+    services = [workload.workload_id for workload in workloads if keeps_running(workload.spec)]
     others = len(workloads) - len(services)
     if others:
         render.say(

@@ -11,6 +11,7 @@ from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import AssignmentView, WorkloadList, WorkloadView
 from swarmlet.model.workload import RestartPolicy
@@ -20,14 +21,15 @@ from tests.unit.cli.admin.workloads.test_run import HERE, RUNNING
 class Cluster(Api):
     """Two services and a task; one replica is better off on another node."""
 
-    def __init__(self) -> None:
+    def __init__(self, **service: Any) -> None:
         super().__init__("/nowhere")
+        self.service = service
         self.asked: list[str] = []
         self.moved = False
 
     def get(self, kind: type[Any], _path: str, **_query: str) -> Any:
         if kind is WorkloadList:
-            service = msgspec.structs.replace(RUNNING.spec, restart=RestartPolicy.ALWAYS)
+            service = msgspec.structs.replace(RUNNING.spec, **self.service)
             lamp = msgspec.structs.replace(RUNNING, spec=service)
             return WorkloadList(items=(lamp, msgspec.structs.replace(RUNNING, workload_id="task")))
         return self.item(moving=False)
@@ -64,8 +66,9 @@ class StartFirst(Cluster):
         return msgspec.structs.replace(RUNNING, assignments=(new, old))
 
 
-def test_services_move_until_all_are_well_and_a_task_stays(capsys: pytest.CaptureFixture[str]) -> None:
-    cluster = Cluster()
+@pytest.mark.parametrize("service", [{"restart": RestartPolicy.ALWAYS}, {"mode": Mode.SERVICE}])
+def test_services_move_until_all_are_well_and_a_task_stays(capsys, service) -> None:
+    cluster = Cluster(**service)
     args, _ = parse(build(), ("rebalance",))
     assert args.run(args, cluster, Renderer(color=False)) == 0
     printed = capsys.readouterr()
@@ -87,4 +90,5 @@ def test_nothing_to_move_is_said(capsys: pytest.CaptureFixture[str]) -> None:
     cluster.moved = True
     args, _ = parse(build(), ("rebalance", "task"))
     assert args.run(args, cluster, Renderer(color=False)) == 0
-    assert capsys.readouterr() == ("", "nothing to move: no other node suits these workloads better\n")
+    printed = capsys.readouterr()
+    assert (printed.out, printed.err.partition(":")[0]) == ("", "nothing to move")
