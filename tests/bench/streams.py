@@ -11,11 +11,13 @@ import statistics
 import subprocess
 import threading
 import time
+import timeit
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from swarmlet.model.digest import sha256
 from tests.bench import cluster
-from tests.bench.measure import Figure, Plan, spread
+from tests.bench.measure import FLOOR, Figure, Plan, spread
 from tests.fakes.ends import Pair, pair
 from tests.fakes.pki import Authority
 from tests.integration.harness import World, eventually, free_port
@@ -52,7 +54,8 @@ def figures(plan: Plan) -> Iterator[Figure]:
         world.device("worker", token=cluster.token(world))
         world.wait_state("worker", "ready")
         ssh = stack.enter_context(sshd(plan.directory / "ssh"))
-        yield _file(world, ssh, rounds, size)
+        yield (whole := _file(world, ssh, rounds, size))
+        yield _digests(whole, rounds, size)
         yield from _port(world, ssh, rounds, size)
 
 
@@ -157,6 +160,14 @@ def _file(world: World, ssh: list[str] | None, rounds: int, size: int) -> Figure
         "node; the peer: scp with its default cipher to the same disk",
     )
     return beside(figure, "scp", theirs, lambda ours, theirs: theirs / ours >= _FILE_BAR)
+
+
+def _digests(whole: Figure, rounds: int, size: int) -> Figure:
+    data = bytes(size)
+    seconds = statistics.median(timeit.repeat(lambda: sha256(data), number=3, repeat=rounds))
+    note = "SHA-256 by the command, then by the coordinator, then by the node: no copy, TLS or disk"
+    what, peer = f"{FLOOR}a file of {size / 1e6:g} MB to a node, its checksums alone", whole.peer_value
+    return Figure(what, seconds, "s", whole.peer, peer, peer and seconds / peer, note=note)
 
 
 def _port(world: World, ssh: list[str] | None, rounds: int, size: int) -> Iterator[Figure]:
