@@ -130,6 +130,14 @@ start_engine() {
   export TEST_ENGINE="$engine $version"
 }
 
+# With cgroup v1 a frozen process cannot die, so a paused container of a killed engine would keep this script from ending.
+thaw() {
+  local group
+  { cat /proc/[0-9]*/cgroup 2>/dev/null || true; } | sed -n 's|^[0-9]*:freezer:\(/..*\)|\1|p' | sort -u | while read -r group; do
+    echo THAWED 2>/dev/null >"/sys/fs/cgroup/freezer$group/freezer.state" || true
+  done
+}
+
 # Runs the command, as the first process of the namespaces.
 inside() {
   local code=0 image
@@ -142,6 +150,7 @@ inside() {
   "$@" || code=$?
   # The kernel would end the containers too, but leave their control groups.
   "${client[@]}" ps --quiet 2>/dev/null | timeout 60 xargs -r "${client[@]}" rm --force &>/dev/null || true
+  thaw
   exit "$code"
 }
 

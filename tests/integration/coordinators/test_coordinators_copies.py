@@ -85,7 +85,9 @@ def test_another_machine_takes_the_place_of_the_one_that_decides(three: Three) -
     three.settle()
 
 
-def test_files_outlive_the_disk_that_they_were_brought_to(three: Three, tmp_path: Path) -> None:
+def test_files_outlive_their_first_disk_and_the_last_coordinator_can_go_on_alone(
+    three: Three, tmp_path: Path
+) -> None:
     (tmp_path / "hello.py").write_text("import time\nprint('hello', flush=True)\ntime.sleep(1000)\n")
     three.cluster_dir = three.places["one"]
     # There is no node yet: whoever decides later has to have the file.
@@ -98,8 +100,6 @@ def test_files_outlive_the_disk_that_they_were_brought_to(three: Three, tmp_path
     three.device("pi", token=three.token())
     eventually(lambda: three.workload("brought").get("running") == 1, "the work running")
 
-
-def test_the_only_one_that_is_left_goes_on_alone_when_it_is_told_to(three: Three) -> None:
     three.members["two"].kill()
     three.cluster_dir = three.places["three"]
     eventually(lambda: "leads" not in three.parts("three").values(), "nobody deciding")
