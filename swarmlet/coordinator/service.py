@@ -40,7 +40,7 @@ from swarmlet.coordinator.store import backup_records, queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import RenewIntermediate
 from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
-from swarmlet.coordinator.views.overview import FixedValues, lost_volume_notes, overview
+from swarmlet.coordinator.views.overview import FixedValues, lost_volume_notes, overview, spread_notes
 from swarmlet.coordinator.wiring import Wiring
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import Address, parse_address
@@ -355,8 +355,9 @@ class Coordinator:
         return await overview(facts, wiring.cluster, wiring.planning, wiring.clock, self._stats)
 
     async def _all_notes(self) -> list[Note]:
-        notes = [*await self._own_notes(), *lost_volume_notes(self._wiring.cluster)]
-        if any(row.spec.pod and not row.stopping for row in self._wiring.cluster.workloads.values()):
+        cluster = self._wiring.cluster
+        notes = [*await self._own_notes(), *lost_volume_notes(cluster), *spread_notes(cluster)]
+        if any(row.spec.pod and not row.stopping for row in cluster.workloads.values()):
             from swarmlet.coordinator.kube import empty_services  # noqa: PLC0415 - most clusters have no pods
 
             notes += await empty_services.notes(self._services())

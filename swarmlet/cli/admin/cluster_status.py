@@ -8,7 +8,7 @@ from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.errors import Exit
+from swarmlet.errors import Exit, SwarmletError
 
 
 def add_status(parser: Parser) -> None:
@@ -38,6 +38,7 @@ def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         ("people", ", ".join(cluster.api) or f"only {at_dashboard}on the coordinator's machine"),
         ("dashboard", cluster.dashboard and f"https://{cluster.dashboard}"),
         *counts.items(),
+        ("problems", _problems(api)),
         ("pairing", "on: devices without a token can request to join" if cluster.pairing else "off"),
         ("since", instant(cluster.started_ms)),
         ("directory", cluster.directory),
@@ -49,6 +50,15 @@ def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for note in (*cluster.notes, *filter(None, [cluster.reassignment_suspended])):
         render.warn(note)
     return Exit.DONE
+
+
+def _problems(api: Api) -> str:
+    """Return the number of problems: a workload that counts as running or starting may be broken."""
+    try:
+        count = len(api.cluster.problems().items)
+    except SwarmletError:  # an older coordinator has no such list
+        return ""
+    return f"{count}; to list them, run  stratoswarm problems" if count else "none"
 
 
 def add_metrics(parser: Parser) -> None:

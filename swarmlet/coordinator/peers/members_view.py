@@ -55,7 +55,7 @@ class Listing(NamedTuple):
                 endpoints=record.endpoints,
                 added_ms=record.added_ms,
                 version=__version__ if number == self.own else self.versions.get(number, ""),
-                trouble=reports.get(number, NO_REPORT).trouble,
+                trouble=reports.get(number, NO_REPORT).trouble if number in answering else "",
                 new_api=(number == self.own and self.places.unrecorded()) or UNSET,
             )
             for number, record in self.others.records.items()

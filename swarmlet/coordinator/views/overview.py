@@ -19,6 +19,7 @@ from swarmlet.model.notes import Note
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import ClusterView
+from swarmlet.model.workload import keeps_running
 
 _Row = TypeVar("_Row")
 
@@ -96,6 +97,24 @@ def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
         volume, failure = loss.volume, error_of(cluster, loss)
         key = f"volume:{loss.node_uid}:{volume.workload}:{volume.replica}:{volume.name}"
         yield Note(key, str(failure), step=f" {failure.next}")
+
+
+def spread_notes(cluster: ClusterState) -> Iterator[Note]:
+    """Yield a note for each service that should spread by a label that no node has, as after a typo."""
+    for row in cluster.workloads.values():
+        spec = row.spec
+        # Helm charts name such labels by default.
+        if not spec.spread_by or spec.pod or row.stopping or row.wanted < 2 or not keeps_running(spec):
+            continue
+        domains = cluster.conditions.topology(spec.spread_by).domains
+        for label, *values in zip(spec.spread_by, *domains, strict=True):
+            if values and not any(values):
+                yield Note(
+                    f"spread:{row.workload_id}:{label}",
+                    f"{shown_name(cluster, spec)} cannot be spread by {label}",
+                    "no node has that label",
+                    f"check the spelling, or label your nodes:  stratoswarm nodes label NODE {label}=VALUE",
+                )
 
 
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:

@@ -176,7 +176,9 @@ def test_the_status_of_the_cluster_warns_of_a_pull_that_went_back(
         world.stratoswarm_ok("deploy", file, "--every", "night")
         version(hub, "two", works=False)
         assert world.stratoswarm("deploy", file, "--pull").returncode == 1
-        assert "the last update of web failed" in world.stratoswarm("cluster", "status").stderr
+        status = world.stratoswarm("cluster", "status")
+        assert "the last update of web failed" in status.stderr
+        assert "to list them, run  stratoswarm problems" in status.stdout
         version(hub, "three")
         world.stratoswarm_ok("deploy", file, "--pull")
         assert "failed" not in world.stratoswarm("cluster", "status").stderr

@@ -152,7 +152,8 @@ async def deploy(
 def _accepted_reverts(plan: Plan) -> Iterator[Steer]:
     """Yield the end of each failed update whose workload is deployed as the version that came back."""
     for change, _, row, _ in plan.diffs:
-        if change is not Change.UNCHANGED or row is None or not has_failed_update(row) or plan.found:
+        keeps_version = change in {Change.UNCHANGED, Change.ADJUST}
+        if not keeps_version or row is None or not has_failed_update(row) or plan.found:
             continue
         if row.rollout.phase is Phase.SETTLED and row.version != row.rollout.failed:
             yield steer_of(row, replace(row.rollout, failed=None, reason=""))

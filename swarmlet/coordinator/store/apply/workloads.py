@@ -177,7 +177,7 @@ def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effe
         assignment.assignment_id,
         state=AssignmentState.LOST,
         at_ms=at_ms,
-        reason="its node is down",
+        reason="its node went down",
     )
 
 

@@ -13,6 +13,7 @@ from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.store import revisions
 from swarmlet.coordinator.store.commands import ReportObserved
+from swarmlet.coordinator.views.overview import spread_notes
 from swarmlet.coordinator.views.problems.causes import problems
 from swarmlet.coordinator.views.problems.symptoms import Symptom
 from swarmlet.link.network_messages import Names, NetworkReport
@@ -367,6 +368,13 @@ async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_
                     end = State.STOPPED if record.stop else State.SUCCEEDED
                     await observe(client, record.assignment_id, end, exit_code=0)
         assert await summaries(client) == ["The update of worker failed"] * (version == 1)
+
+
+async def test_a_label_to_spread_by_that_no_node_has_is_noted(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        await deploy(client, {**SERVICE, "name": "web", "replicas": 2, "spread_by": ["name", "rakc"]})
+        (note,) = spread_notes(client.parts.cluster)
+        assert (note.summary, note.detail) == ("web cannot be spread by rakc", "no node has that label")
 
 
 def test_a_failed_update_names_the_service_that_caused_it() -> None:

@@ -147,7 +147,8 @@ async def test_ten_versions_are_kept(tmp_path) -> None:
         assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 5}))[0] == 200
 
 
-async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(tmp_path) -> None:
+@pytest.mark.parametrize("setting", [{}, {"priority": 3}], ids=["as before", "with another setting"])
+async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(tmp_path, setting) -> None:
     async with api(tmp_path) as client:
         parts, events = client.parts, Happenings(0)
         parts.state_writer.on_changed(partial(work_events.follow, events, parts.cluster))
@@ -174,7 +175,7 @@ async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(t
         assert events.after(0, 99) == ()
         await parts.until(lambda: not parts.cluster.workloads[workload_id].rollout.active)
         assert await summaries(client) == ["The update of web failed", "web keeps restarting"]
-        await deploy(client)
+        await deploy(client, **setting)
         assert await summaries(client) == ["web keeps restarting"]  # the first version has just done so
         assert (await versions(client))[0] == failed
 
