@@ -46,13 +46,13 @@ class SupervisedNode:
 
     def __init__(self, name: str, brain: Brain, driver: FakeDriver, directory: Path) -> None:
         self.name, self.brain, self.clock, self.driver = name, brain, brain.clock, driver
-        self.uid = f"uid-{name}"
+        self.uid, self._booted = f"uid-{name}", 0.0
         self._settings = Settings(str(directory / name), NODE, Limits())
         (directory / name).mkdir()
         brain.admit(self.uid, name, "docker")
 
     def boot(self) -> float:
-        return self.clock.now
+        return self.clock.now - self._booted
 
     async def switch_on(self) -> None:
         self.supervisor = Supervisor(
@@ -74,6 +74,8 @@ class SupervisedNode:
         for task in self._tasks:
             task.cancel()
         await self.supervisor.close()
+        if cuts_power:
+            self._booted = self.clock.now - 10  # the agent starts some seconds after the kernel
         for name, run in self.driver.runs.items():
             if not run.ended.done():
                 self.driver.surviving[name] = run

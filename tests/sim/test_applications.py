@@ -454,3 +454,15 @@ def test_the_constraints_of_an_earlier_run_of_a_task_do_not_keep_an_app_from_mov
         await app.move()
 
     live({"schema": Part("task"), "web": Part("file", {"schema": SUCCEEDED})}, story)
+
+
+def test_an_app_starts_as_soon_after_its_tenth_boot_as_after_its_first() -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        for _ in range(10):
+            await asyncio.sleep(100)
+            began = app.clock.now
+            await app.boot(True)
+            assert app.newest("web").ready_at - began < 10
+
+    live({"db": Part("file"), "web": Part("none", {"db": STARTED})}, story)

@@ -29,7 +29,7 @@ from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
-from swarmlet.model.workload import Assignment, RestartPolicy, stays_failed
+from swarmlet.model.workload import Assignment, RestartPolicy, keeps_running, stays_failed
 from swarmlet.workloads.exit_reasons import cause_of_exit, describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
@@ -388,10 +388,18 @@ def _exited(replica: Replica, event: ev.Exited, now: Now) -> Step:
 def _over(
     replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None, unseen: bool = False
 ) -> Step:
-    """Continue after a run that nobody asked to end: start another run, or end."""
+    """Continue after a run that nobody asked to end: start another run, or end.
+
+    A run that ended ``unseen``, with its device or its engine, is no failure of a service: that starts again.
+    """
     spec, success = replica.assignment.spec, ending.state is AssignmentState.SUCCEEDED
-    returns = stays_failed(spec) and was_interrupted(replica, now, exit_code, unseen=unseen)
-    if returns or restarts_after(spec, success=success, failed=replica.failed, unseen=unseen):
+    if unseen:  # a boot resets the clock, so this run would look like one more quick end
+        replica = replace(replica, failures=0)
+        if stays_failed(spec) or (keeps_running(spec) and spec.restart is not RestartPolicy.NEVER):
+            fresh = replace(replica, failed=0)
+            return transitions.back_off(fresh, now, ending.reason, ending.cause, exit_code=exit_code)
+    returns = stays_failed(spec) and was_interrupted(replica, now, exit_code)
+    if returns or restarts_after(spec, success=success, failed=replica.failed):
         again = replace(replica, failed=replica.failed + int(not success))
         return transitions.back_off(again, now, ending.reason, ending.cause, exit_code=exit_code)
     return _end_run(replica, now, ending, exit_code=exit_code)

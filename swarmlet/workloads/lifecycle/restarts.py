@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from swarmlet.model.spec import Mode
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec
 from swarmlet.workloads.lifecycle.replica import Now, Replica
 
@@ -23,28 +22,26 @@ def backoff_s(failures: int, jitter: float) -> float:
     return pause * (0.75 + 0.5 * jitter)
 
 
-def restarts_after(spec: WorkloadSpec, *, success: bool, failed: int, unseen: bool = False) -> bool:
+def restarts_after(spec: WorkloadSpec, *, success: bool, failed: int) -> bool:
     """Return whether another run follows one that ended.
 
     Args:
         spec: The workload.
         success: Whether the run ended well.
         failed: How many runs failed before it.
-        unseen: Whether it ended while its device or its engine was off. Servers that are stopped end well, so
-            a service starts again.
     """
     if spec.restart is RestartPolicy.ALWAYS:
         return True
     if success:
-        return unseen and spec.mode is Mode.SERVICE and spec.restart is RestartPolicy.ON_FAILURE
+        return False
     return failed < spec.retries if spec.retries else spec.restart is RestartPolicy.ON_FAILURE
 
 
-def was_interrupted(replica: Replica, now: Now, exit_code: int | None, *, unseen: bool) -> bool:
-    """Return whether a run did not end by its own choice, but by a signal, a boot or its node.
+def was_interrupted(replica: Replica, now: Now, exit_code: int | None) -> bool:
+    """Return whether a run did not end by its own choice, but by a signal or its node.
 
     The next few runs count too if they fail at once: after a boot, what they need may come late.
     """
     is_quick = now.boot - replica.started < STEADY_S and replica.failures < _TRIES_AFTER_INTERRUPTION
     is_returning = replica.restarts > 0 and is_quick and exit_code != 0
-    return unseen or bool(replica.failing) or exit_code is None or exit_code in _BY_SIGNAL or is_returning
+    return bool(replica.failing) or exit_code is None or exit_code in _BY_SIGNAL or is_returning

@@ -103,7 +103,12 @@ def test_the_restart_policy_decides_about_another_run(
 
 @pytest.mark.parametrize(
     ("mode", "unseen", "again"),
-    [(Mode.SERVICE, True, True), (Mode.SERVICE, False, False), (None, True, False)],
+    [
+        (Mode.SERVICE, True, True),
+        (Mode.DAEMON, True, True),
+        (Mode.SERVICE, False, False),
+        (None, True, False),
+    ],
 )
 def test_a_service_that_ended_well_with_its_device_starts_again(
     mode: Mode | None, unseen: bool, again: bool
@@ -111,6 +116,16 @@ def test_a_service_that_ended_well_with_its_device_starts_again(
     service = running(restart=RestartPolicy.ON_FAILURE, mode=mode)
     after, _ = step(service, ev.Exited(1, Exit(code=0, unseen=unseen)), NOW)
     assert (after.phase is Phase.BACKING_OFF) is again
+
+
+@pytest.mark.parametrize("retries", [0, 3])
+def test_reboots_neither_lengthen_the_pause_nor_use_up_the_retries_of_a_service(retries: int) -> None:
+    one = running(restart=RestartPolicy.ON_FAILURE, mode=Mode.SERVICE, retries=retries)
+    for _ in range(12):
+        one, actions = drive(one, ev.Exited(-1, Exit(code=255, unseen=True)))
+        assert [action.delay for action in actions if isinstance(action, ev.SetTimer)] == [1.0]
+        one, _ = drive(one, ev.RestartDue(-1), ev.Prepared(-1), ev.Started(-1))
+    assert one.failed == 0
 
 
 def test_pauses_double_up_to_a_bound_and_a_steady_run_begins_anew() -> None:
