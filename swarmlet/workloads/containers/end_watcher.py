@@ -19,7 +19,7 @@ from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.exit_reasons import Exit
 
-#: Seconds without an event after which the agent lists the containers; an event can be lost with the engine.
+#: Seconds between two listings of the containers, because an engine can lose an event.
 RESYNC_S = 60.0
 #: Seconds for the stream of events to open before a container is started.
 WATCH_S = 20.0
@@ -110,12 +110,15 @@ class EndWatcher:
             failures = min(failures + 1, 10)
 
     async def _read_events(self, reader: asyncio.StreamReader) -> None:
+        now = asyncio.get_running_loop().time
+        due = now() + RESYNC_S
         while True:
             try:
-                async with asyncio.timeout(RESYNC_S):
+                async with asyncio.timeout_at(due):
                     line = await reader.readline()
             except TimeoutError:
                 await self._resync()
+                due = now() + RESYNC_S
                 continue
             except ValueError:
                 return  # the line is too long: open a new stream
