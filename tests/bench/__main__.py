@@ -86,7 +86,7 @@ def main() -> int:
                 if name in _TWICE and not args.checkout:
                     _add_second_column(name, Plan(args.quick, top / "second", programs=by_pip), figures[name])
             except (Exception, OverdueError) as broken:  # noqa: BLE001 - one that breaks must not cost the others
-                failed[name] = f"{type(broken).__name__}: {broken}"[:400]
+                failed[name] = f"{type(broken).__name__}: {broken}".replace(f"{top}/", "")[:400]
                 print(f"  broke: {failed[name]}", file=sys.stderr)
             took[name] = round(time.perf_counter() - began, 1)
             print(f"  {took[name]:.0f} s", file=sys.stderr, flush=True)

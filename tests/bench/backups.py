@@ -42,7 +42,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
         _fill(volume, size)
         yield from _increments(world, agents[0], volume, size)
         yield _restore(
-            world, stack.enter_context(sshd(plan.directory / "ssh")), folder, size, plan.pick(3, 1)
+            world, stack.enter_context(sshd(world.directory / "ssh")), folder, size, plan.pick(3, 1)
         )
         yield _memory(agents, idle, size)
         if not plan.quick:
