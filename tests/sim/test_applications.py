@@ -462,7 +462,7 @@ def test_an_app_starts_as_soon_after_its_tenth_boot_as_after_its_first() -> None
         for _ in range(10):
             await asyncio.sleep(100)
             began = app.clock.now
-            await app.boot(True)
+            await app.boot(has_coordinator=True)
             assert app.newest("web").ready_at - began < 10
 
     live({"db": Part("file"), "web": Part("none", {"db": STARTED})}, story)
