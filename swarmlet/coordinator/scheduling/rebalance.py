@@ -93,7 +93,7 @@ def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
         for record in cluster.live_on(node_uid):
             workload = cluster.workloads[record.workload_id]
             is_stuck = record.state is AssignmentState.PREPARING and cause_of(record).code in NODE_FAULTS
-            is_tied = stays(workload) or workload.spec.mode is Mode.DAEMON or workload.changing
+            is_tied = _never_moves(workload) or workload.changing
             if not is_stuck or now_ms - record.state_since_ms < STRANDED_MS or record.stop or is_tied:
                 continue
             target_uid = best_place(cluster, workload, record)
@@ -103,8 +103,7 @@ def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
 
 def crowded_out(cluster: ClusterState, workload: WorkloadRecord) -> Move | None:
     """Return the next move of a replica of a workload, or ``None`` when no node suits one better."""
-    is_tied = stays(workload) or workload.spec.mode is Mode.DAEMON
-    if workload.stopping or is_tied or not is_well(cluster, workload, None):
+    if workload.stopping or _never_moves(workload) or not is_well(cluster, workload, None):
         return None
     return _best_move(cluster, workload)
 
@@ -123,6 +122,10 @@ def is_well(cluster: ClusterState, workload: WorkloadRecord, since_ms: int | Non
             for record in latest.values()
         )
     )
+
+
+def _never_moves(workload: WorkloadRecord) -> bool:
+    return stays(workload) or workload.spec.mode is Mode.DAEMON
 
 
 def _is_back(cluster: ClusterState, node_uid: str, now_ms: int) -> bool:

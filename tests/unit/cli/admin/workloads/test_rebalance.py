@@ -90,5 +90,8 @@ def test_nothing_to_move_is_said(capsys: pytest.CaptureFixture[str]) -> None:
     cluster.moved = True
     args, _ = parse(build(), ("rebalance", "task"))
     assert args.run(args, cluster, Renderer(color=False)) == 0
-    printed = capsys.readouterr()
-    assert (printed.out, printed.err.partition(":")[0]) == ("", "nothing to move")
+    message = (
+        "nothing to move: no other node is better, or the workloads have volumes, must run with their"
+        " app, or are not fully running\n"
+    )
+    assert capsys.readouterr() == ("", message)
