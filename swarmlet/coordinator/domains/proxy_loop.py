@@ -141,6 +141,7 @@ class ProxyLoop:
                 del brought[name]
                 faults[name] = f"contains a certificate that Caddy rejected: {why}"
         status.trouble, status.loaded = "", frozenset(site.domain for site in sites)
+        status.options = proxy
         status.unusable = {name: f"the secret {domains[name].certificate} {faults[name]}" for name in faults}
         if dashboard != status.dashboard:
             status.certificates.pop(dashboard, None)  # that of an app which had the name

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from swarmlet.model.network_spec import Domain
+from swarmlet.model.network_spec import Domain, Proxy
 
 
 class Certificate(NamedTuple):
@@ -27,6 +27,7 @@ class ProxyStatus:
     Attributes:
         trouble: Why it did not take its last configuration.
         loaded: The domains that it has.
+        options: The options that it has.
         claimed: The hosts and paths of Ingresses, whether or not pods are behind them.
         dashboard: The domain of the dashboard that it has.
         dashboard_status: The HTTP status that a request for the dashboard got there; 0 before the first.
@@ -39,6 +40,7 @@ class ProxyStatus:
 
     trouble: str = ""
     loaded: frozenset[Domain] = frozenset()
+    options: Proxy | None = None
     claimed: tuple[Domain, ...] = ()
     dashboard: str = ""
     dashboard_status: int = 0

@@ -168,7 +168,10 @@ class Domains:
             is_coming = status.state is WorkloadState.STARTING and not status.cause.code
             why = f"the proxy is {status.state}{': ' * bool(status.reason)}{status.reason}"
             return _Verdict(DomainState.WAITING if is_coming else DomainState.FAILED, why)
-        return self._ports_verdict(node)
+        verdict, options = self._ports_verdict(node), row.spec.proxy or Proxy()
+        if verdict.state is DomainState.SERVED and self._status.options not in {None, options}:
+            return _Verdict(DomainState.WAITING, "the proxy has not loaded its new options yet")
+        return verdict
 
     def _ports_verdict(self, node: NodeRecord) -> _Verdict:
         """Return the state of a proxy that runs; with one of its two ports it serves, and says what not."""

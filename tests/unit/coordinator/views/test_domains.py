@@ -8,7 +8,7 @@ from swarmlet.coordinator.state.proxy_status import Certificate, ProxyStatus
 from swarmlet.coordinator.views.domains import Domains
 from swarmlet.link.network_messages import NetworkReport
 from swarmlet.model.membership import NodeState
-from swarmlet.model.network_spec import Domain
+from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.states import AssignmentState
 from tests.fakes.network import Named
 from tests.unit.coordinator.domains.samples import PROXY, SHOP, with_proxy
@@ -35,6 +35,14 @@ def seen(named: Named, now_ms: int = 0, **status) -> Domains:
             False,
         ),
         (75, ISSUED, "served", "", False),
+        (0, ISSUED | {"options": Proxy()}, "served", "", False),
+        (
+            0,
+            ISSUED | {"options": Proxy(behind=("192.0.2.0/24",))},
+            "waiting",
+            "the proxy has not loaded its new options yet",
+            False,
+        ),
         (
             76,
             ISSUED | FAILED,
