@@ -9,6 +9,7 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError
+from swarmlet.model.old_reasons import lacks_route
 
 
 def add_status(parser: Parser) -> None:
@@ -56,8 +57,8 @@ def _problems(api: Api) -> str:
     """Return the number of problems: a workload that counts as running or starting may be broken."""
     try:
         count = len(api.cluster.problems().items)
-    except SwarmletError:  # an older coordinator has no such list
-        return ""
+    except SwarmletError as failure:
+        return "" if lacks_route(failure, "GET /v1/problems") else f"unknown: {failure.what}"
     return f"{count}; to list them, run  stratoswarm problems" if count else "none"
 
 

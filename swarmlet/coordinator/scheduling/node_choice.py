@@ -133,7 +133,11 @@ def choose_seat(candidates: Candidates, seat: AppPlacement, *, table: int) -> Ch
 
 def view_of(replica: int, now_ms: int, choice: Choice) -> PlacementView:
     """Return a choice as users see it."""
-    refusals = tuple(RefusalView(node, refusal.filter, refusal.reason) for node, refusal in choice.refused)
+    # A placement is shown for as long as its replica lives, when these nodes may be back.
+    past = {} if choice.pick is None else {"state": "the node was not ready at that time"}
+    refusals = tuple(
+        RefusalView(node, one.filter, past.get(one.filter, one.reason)) for node, one in choice.refused
+    )
     if choice.pick is None:
         return PlacementView(replica, now_ms, None, (), refusals)
     scored = [(score_row.name, shown(score_row.parts)) for score_row in choice.pick.table]

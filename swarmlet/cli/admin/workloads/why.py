@@ -166,8 +166,7 @@ def explained(decision: PlacementView) -> list[str]:
         lines.append(f"replica {decision.replica} is on {decision.node}")
     reasons: defaultdict[str, list[str]] = defaultdict(list)
     for refusal in decision.refused:
-        is_past = decision.node is not None and refusal.filter == "state"
-        reasons["the node was not ready at that time" if is_past else refusal.reason].append(refusal.node)
+        reasons[refusal.reason].append(refusal.node)
     for reason, nodes in reasons.items():
         more = f" and {len(nodes) - _NAMED} more" if len(nodes) > _NAMED else ""
         lines.append(f"  not on {', '.join(nodes[:_NAMED])}{more}: {reason}")

@@ -133,6 +133,12 @@ def test_an_idle_node_takes_more_of_many_replicas_and_not_nearly_all() -> None:
     assert taken["uid-b"] == taken["uid-c"]
 
 
+def test_a_placement_does_not_say_for_good_that_another_node_is_down() -> None:
+    nodes = [node("a"), node("b", state=NodeState.DOWN, state_reason="no heartbeat for 15 s")]
+    (view,) = decide(nodes, [workload()]).placements["w"]
+    assert [(one.node, one.reason) for one in view.refused] == [("b", "the node was not ready at that time")]
+
+
 def test_what_no_node_can_take_waits_and_says_which_filter_refused_which_node() -> None:
     nodes = [
         node("down", state=NodeState.DOWN, state_reason="no heartbeat for 15 s"),
