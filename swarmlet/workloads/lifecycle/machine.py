@@ -29,12 +29,12 @@ from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
-from swarmlet.model.workload import Assignment, RestartPolicy, keeps_running, stays_failed
+from swarmlet.model.workload import Assignment, RestartPolicy, stays_failed
 from swarmlet.workloads.exit_reasons import cause_of_exit, describe, shell_code, span
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import schedule_runs, transitions
 from swarmlet.workloads.lifecycle.replica import IDLE, RESERVE, Ending, Now, Phase, Replica
-from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after, was_interrupted
+from swarmlet.workloads.lifecycle.restarts import backoff_s, restarts_after, starts_with_node, was_interrupted
 from swarmlet.workloads.lifecycle.transitions import INTERRUPTED, LAPSED, Step
 
 #: Seconds within which the agent learns that an adopted container has ended.
@@ -395,14 +395,15 @@ def _over(
     spec, success = replica.assignment.spec, ending.state is AssignmentState.SUCCEEDED
     if unseen:  # a boot resets the clock, so this run would look like one more quick end
         replica = replace(replica, failures=0)
-        if stays_failed(spec) or (keeps_running(spec) and spec.restart is not RestartPolicy.NEVER):
-            fresh = replace(replica, failed=0)
-            return transitions.back_off(fresh, now, ending.reason, ending.cause, exit_code=exit_code)
     returns = stays_failed(spec) and was_interrupted(replica, now, exit_code)
-    if returns or restarts_after(spec, success=success, failed=replica.failed):
-        again = replace(replica, failed=replica.failed + int(not success))
-        return transitions.back_off(again, now, ending.reason, ending.cause, exit_code=exit_code)
-    return _end_run(replica, now, ending, exit_code=exit_code)
+    if unseen and starts_with_node(spec):
+        failed = 0
+    elif returns or restarts_after(spec, success=success, failed=replica.failed):
+        failed = replica.failed + int(not success)
+    else:
+        return _end_run(replica, now, ending, exit_code=exit_code)
+    again = replace(replica, failed=failed)
+    return transitions.back_off(again, now, ending.reason, ending.cause, exit_code=exit_code)
 
 
 def _end_run(replica: Replica, now: Now, ending: Ending, *, exit_code: int | None = None) -> Step:

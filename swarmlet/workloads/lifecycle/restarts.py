@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarmlet.model.workload import RestartPolicy, WorkloadSpec
+from swarmlet.model.workload import RestartPolicy, WorkloadSpec, keeps_running, stays_failed
 from swarmlet.workloads.lifecycle.replica import Now, Replica
 
 #: First pause before a restart, in seconds; it doubles with every quick end.
@@ -35,6 +35,11 @@ def restarts_after(spec: WorkloadSpec, *, success: bool, failed: int) -> bool:
     if success:
         return False
     return failed < spec.retries if spec.retries else spec.restart is RestartPolicy.ON_FAILURE
+
+
+def starts_with_node(spec: WorkloadSpec) -> bool:
+    """Return whether a workload starts again after its node or its engine did, with all its retries."""
+    return stays_failed(spec) or (keeps_running(spec) and spec.restart is not RestartPolicy.NEVER)
 
 
 def was_interrupted(replica: Replica, now: Now, exit_code: int | None) -> bool:
