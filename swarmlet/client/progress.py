@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import CauseKind, cause_of
-from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView
 from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
@@ -121,7 +121,7 @@ def awaits_its_turn(item: WorkloadView) -> bool:
 def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
     """Return whether a workload that was deployed earlier starts only now, as after a task that failed."""
     has_run = any(replica.restarts or replica.exit_code is not None for replica in item.assignments)
-    goes_on = expected.change in {Change.UNCHANGED, Change.ADJUST, Change.SCALE}
+    goes_on = expected.change in KEEPS_VERSION
     is_starting = item.state is WorkloadState.STARTING and not item.condition
     return goes_on and is_starting and not item.running and not has_run
 

@@ -22,6 +22,10 @@ class Change(enum.StrEnum):
     REMOVE = "remove"
 
 
+#: The changes after which a workload's replicas keep running with their version.
+KEEPS_VERSION = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
+
+
 class ExposureKind(enum.StrEnum):
     """What a workload opens to others, or is granted."""
 

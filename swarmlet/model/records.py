@@ -125,6 +125,11 @@ class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
         return self.spec.replicas if self.rollout.count is None else self.rollout.count
 
     @property
+    def is_scaled_to_zero(self) -> bool:
+        """Whether it should have no replicas; a daemon without any only lacks a node."""
+        return not self.wanted and self.spec.mode is not Mode.DAEMON
+
+    @property
     def changing(self) -> bool:
         """Whether replicas are being replaced or moved."""
         return self.rollout.active or len(self.numbers) > self.wanted

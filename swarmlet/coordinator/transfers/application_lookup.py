@@ -50,11 +50,6 @@ def application_of(cluster: ClusterState, workload: WorkloadRecord) -> Applicati
     return application_named(cluster, workload.spec.app) or Application(workload.spec.name, (workload,))
 
 
-def is_scaled_to_zero(workload: WorkloadRecord) -> bool:
-    """Return whether a workload should have no replicas; a daemon without any only lacks a node."""
-    return not workload.wanted and workload.spec.mode is not Mode.DAEMON
-
-
 def node_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
     """Return the node that has the volumes of a replica, also those that only its image declares."""
     if home := home_of(cluster, workload, replica):

@@ -15,7 +15,6 @@ from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
-    is_scaled_to_zero,
     owners_by_node,
     volumes_on,
 )
@@ -107,7 +106,7 @@ def without_command(cluster: ClusterState, application: Application) -> list[str
 def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
     """Return the stopped services of a running application that have volumes, which its backups lack."""
     app = application.workloads[0].spec.app
-    copied = {row.spec.name for row in application.workloads if not is_scaled_to_zero(row)}
+    copied = {row.spec.name for row in application.workloads if not row.is_scaled_to_zero}
     newest = {row.spec.own_name: row for row in oldest_first(cluster, app)} if app else {}
     left = (row for row in newest.values() if row.spec.name not in copied and not row.rollout.dropped)
     return [

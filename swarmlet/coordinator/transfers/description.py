@@ -11,7 +11,7 @@ import msgspec
 
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.transfers.application_lookup import Application, is_scaled_to_zero
+from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.images import images_of, pushed_digests
 from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.steps import Steps
@@ -72,7 +72,7 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     images = [image for image in stored if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
     ran = await images_of(steps, application.workloads)
-    idle = tuple(row.spec.own_name for row in application.workloads if is_scaled_to_zero(row))
+    idle = tuple(row.spec.own_name for row in application.workloads if row.is_scaled_to_zero)
     deployment = msgspec.structs.replace(deployment_of(specs, ran.findings), idle=idle or msgspec.UNSET)
     texts = {
         name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"

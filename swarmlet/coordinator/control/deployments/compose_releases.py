@@ -16,7 +16,7 @@ from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.model import exact_starts
-from swarmlet.model.deployment_view import Change
+from swarmlet.model.deployment_view import KEEPS_VERSION
 from swarmlet.model.features import later_options
 from swarmlet.model.file_volumes import with_plain_files
 from swarmlet.model.spec import ContainerOptions, Network
@@ -36,7 +36,6 @@ _LEFT_OUT: Final = {
     **exact_starts.KEYS,
 }
 _PLAIN: Final = asdict(ContainerOptions())
-GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
 
 
 def for_first_agents(spec: WorkloadSpec) -> WorkloadSpec:
@@ -72,12 +71,14 @@ def kept_workloads(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec
     rows = oldest_first(cluster, app)
     newest = {row.spec.name: row for row in rows if not row.stopping}
     for spec, diff in zip(specs, differences(cluster, app, specs, prune=False), strict=False):
-        if diff.change not in GOES_ON and (row := newest.get(spec.name)):
+        if diff.change not in KEEPS_VERSION and (row := newest.get(spec.name)):
             is_done = ends_by_itself(row.spec) and is_over(cluster, row)
             earlier.append(Kept(_as_made(spec, row.spec, is_done=is_done), is_done))
     changes = differences(cluster, app, [kept.spec for kept in earlier], prune=False)
     return {
-        kept.spec.name: kept for kept, diff in zip(earlier, changes, strict=False) if diff.change in GOES_ON
+        kept.spec.name: kept
+        for kept, diff in zip(earlier, changes, strict=False)
+        if diff.change in KEEPS_VERSION
     }
 
 

@@ -8,12 +8,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.compose_placement import Fitted
-from swarmlet.coordinator.control.deployments.compose_releases import GOES_ON
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.control.deployments.file_volumes import nodes_have
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.model.compose_scalars import respelled
+from swarmlet.model.deployment_view import KEEPS_VERSION
 from swarmlet.model.exact_starts import losses, with_restarts, without_options
 from swarmlet.model.features import EXACT_STARTS
 from swarmlet.model.names import few
@@ -78,7 +78,7 @@ def _with_deployed_restarts(cluster: ClusterState, app: str, specs: Sequence[Wor
     """Let services go on whose only change would be that they stay failed."""
     restarting = [with_restarts(spec) for spec in specs if stays_failed(spec)]
     changes = zip(restarting, differences(cluster, app, restarting, prune=False), strict=False)
-    kept = {spec.name: spec for spec, diff in changes if diff.change in GOES_ON}
+    kept = {spec.name: spec for spec, diff in changes if diff.change in KEEPS_VERSION}
     if not kept:
         return Fitted([*specs])
     warning = (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -12,12 +11,10 @@ from swarmlet.coordinator.scheduling.colocation import current_seat, members_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.names import is_over
-from swarmlet.model.deployment_view import Change
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change
 from swarmlet.model.features import ORDER
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import ends_by_itself
-
-_GOES_ON: Final = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
 
 
 def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> list[Difference]:
@@ -29,7 +26,7 @@ def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]
     for row, cause in Dependencies(cluster, app).restarted_with(renewed):
         spec = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted)
         diff = by_name.get(spec.name) or Difference(Change.UNCHANGED, spec, row)
-        if diff.change in _GOES_ON:
+        if diff.change in KEEPS_VERSION:
             detail = ", ".join(filter(None, (diff.detail, f"restarts with {cause}")))
             by_name[spec.name] = diff._replace(change=Change.UPDATE, detail=detail)
     by_name |= {diff.spec.name: diff for diff in _repeated_tasks(cluster, diffs)}
@@ -43,7 +40,7 @@ def _setups_for_new_data(cluster: ClusterState, diffs: Sequence[Difference]) -> 
     if not any(_was_stopped(cluster, spec.name) for spec in started):
         return
     for change, spec, row, _ in diffs:
-        if change not in _GOES_ON or row is None or not row.wanted or not is_over(cluster, row):
+        if change not in KEEPS_VERSION or row is None or not row.wanted or not is_over(cluster, row):
             continue
         written = (volume for volume in spec.volumes if not volume.read_only)
         if new := [
@@ -57,7 +54,10 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
     ended = [
         diff.spec
         for diff in diffs
-        if diff.change in _GOES_ON and diff.row and ends_by_itself(diff.spec) and is_over(cluster, diff.row)
+        if diff.change in KEEPS_VERSION
+        and diff.row
+        and ends_by_itself(diff.spec)
+        and is_over(cluster, diff.row)
     ]
     created = (diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.replicas)
     left = [spec for spec in created if _was_stopped(cluster, spec.name)]
@@ -83,7 +83,7 @@ def carried_over(diffs: Sequence[Difference]) -> list[WorkloadRecord]:
     retried_ms = {
         row.rollout.deployed_ms for change, row in rows if change is Change.UPDATE and is_unproven(row)
     }
-    kept = (row for change, row in rows if change in {Change.UNCHANGED, Change.ADJUST})
+    kept = (row for change, row in rows if change in KEEPS_VERSION)
     return [
         row for row in kept if row.rollout.deployed_ms in retried_ms and row.version == row.rollout.newest
     ]

@@ -82,7 +82,7 @@ from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
 from swarmlet.model.causes import CauseKind, cause_of
-from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView, DeploymentView
 from swarmlet.model.names import few
 from swarmlet.model.pulls import FetchLine, Finding
 from swarmlet.model.records import WorkloadRecord
@@ -152,8 +152,7 @@ async def deploy(
 def _accepted_reverts(plan: Plan) -> Iterator[Steer]:
     """Yield the end of each failed update whose workload is deployed as the version that came back."""
     for change, _, row, _ in plan.diffs:
-        keeps_version = change in {Change.UNCHANGED, Change.ADJUST}
-        if not keeps_version or row is None or not has_failed_update(row) or plan.found:
+        if change not in KEEPS_VERSION or row is None or not has_failed_update(row) or plan.found:
             continue
         if row.rollout.phase is Phase.SETTLED and row.version != row.rollout.failed:
             yield steer_of(row, replace(row.rollout, failed=None, reason=""))
@@ -270,7 +269,7 @@ async def enact(context: Context, plan: Plan) -> None:
             alone = (replace(asked, joint=False, image_check=False) for asked in command.update)
             command = replace(command, update=tuple(alone))
         await context.writer.apply(await without_unknown_history(context.services, command))
-    await note(context, request.app, noted(Change.UNCHANGED, Change.ADJUST, Change.SCALE))
+    await note(context, request.app, noted(*KEEPS_VERSION))
 
 
 def _changes(diffs: Iterable[Difference]) -> bool:
@@ -415,7 +414,10 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
 def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) -> Deploy:
     request, diffs, ids = plan.request, plan.diffs, plan.ids
     submit, update, stop = list[Asked](), list[Asked](), list[str]()
-    steer, adjust = list[Steer](), list[Adjust]()
+    adjust, now_ms = list[Adjust](), context.services.clock.wall_ms()
+    steer = [steer_of(row, replace(row.rollout, deployed_ms=now_ms)) for row in carried_over(diffs)]
+    # The store refuses a second steer of one workload, so these are scaled by an adjustment.
+    steered = {one.workload_id for one in (*steer, *plan.steer)}
     for diff in diffs:
         stored = sealer.stored(diff.spec)
         if diff.change in {Change.REPLACE, Change.REMOVE} and diff.row is not None:
@@ -424,18 +426,16 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
             new = sealer.asked(ids[diff.spec.name], diff.spec)
             submit.append(replace(new, history=plan.histories.get(new.workload_id)))
         elif diff.change is Change.UPDATE and diff.row is not None:
-            wait = wait_of(diff.spec.update, context.services.clock.wall_ms())
+            wait = wait_of(diff.spec.update, now_ms)
             new_version = _on_trial(
                 context.services, sealer.asked(diff.row.workload_id, diff.spec), listening
             )
             update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
-        elif diff.change is Change.SCALE and diff.row is not None and _only_scales(diff.row, stored):
+        elif diff.row is not None and diff.row.workload_id not in steered and _only_scales(diff, stored):
             steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
         elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
             lasts = with_settings_change(diff.row.spec, diff.row.spec, stored) != diff.row.spec
             adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored, lasts or UNSET))
-    now_ms = context.services.clock.wall_ms()
-    steer += (steer_of(row, replace(row.rollout, deployed_ms=now_ms)) for row in carried_over(diffs))
     return Deploy(
         at_ms=now_ms,
         actor=context.actor,
@@ -471,8 +471,11 @@ def _on_trial(services: Services, asked: Asked, listening: set[str]) -> Asked:
     )
 
 
-def _only_scales(row: WorkloadRecord, stored: WorkloadSpec) -> bool:
-    return replace(stored, replicas=row.spec.replicas) == row.spec
+def _only_scales(diff: Difference, stored: WorkloadSpec) -> bool:
+    change, _, row, _ = diff
+    return (
+        change is Change.SCALE and row is not None and replace(stored, replicas=row.spec.replicas) == row.spec
+    )
 
 
 def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) -> Steer:

@@ -13,7 +13,7 @@ from swarmlet.coordinator.scheduling.colocation import current_seat, members_of,
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import usage_error
-from swarmlet.model.deployment_view import Change
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change
 from swarmlet.model.features import FILE_VOLUMES, LISTINGS
 from swarmlet.model.file_volumes import (
     listed_paths,
@@ -28,8 +28,6 @@ from swarmlet.model.paths import from_root
 from swarmlet.model.volumes import key_of
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
-
-_GOES_ON = frozenset({Change.UNCHANGED, Change.ADJUST, Change.SCALE})
 
 
 def for_agents(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
@@ -100,13 +98,13 @@ def _listing_warnings(cluster: ClusterState, request: SubmitRequest, diff: Diffe
     """Yield what a workload does without for lack of listings, or what changes with its first ones."""
     spec = diff.spec
     empty = {from_root(one.path) for one in request.volumes if one.initial and not one.initial.most_files}
-    lost = listed_paths(request) - listed_paths(spec) - (empty if diff.change in _GOES_ON else set())
+    lost = listed_paths(request) - listed_paths(spec) - (empty if diff.change in KEEPS_VERSION else set())
     asked = {volume.name: volume.listing for volume in request.volumes if volume.listing}
     lost.update(
         one.path for one in spec.volumes if one.listing and asked.get(one.name, one.listing) != one.listing
     )
     copied = {file.path for file in diff.row.spec.files if not file.access} if diff.row else set()
-    if lost and diff.change in _GOES_ON and all(nodes_have(cluster, spec.app, [spec], LISTINGS)):
+    if lost and diff.change in KEEPS_VERSION and all(nodes_have(cluster, spec.app, [spec], LISTINGS)):
         yield (
             f"{request.name} keeps {few(sorted(lost), 3)} as deployed by an earlier release. After the"
             " service's next change, :ro is enforced and new files keep their owners and permissions"

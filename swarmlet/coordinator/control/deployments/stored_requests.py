@@ -27,5 +27,5 @@ def stored_request(
 ) -> DeployRequest:
     """Return the request for the workloads with these own names; the other ``rows`` stay as they are."""
     specs = [replace(cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted)) for row in rows]
-    idle = tuple(row.spec.own_name for row in rows if row.spec.own_name not in names or not row.wanted)
+    idle = tuple(row.spec.own_name for row in rows if row.spec.own_name not in names or row.is_scaled_to_zero)
     return replace(deployment_of(specs), idle=idle or UNSET)

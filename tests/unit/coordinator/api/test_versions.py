@@ -72,6 +72,15 @@ async def test_changes_are_not_listed_against_a_version_that_was_held_up_and_nev
         assert [one["changes"] for one in await versions(client)] == [["env WORD"], ["env TYPO"], None]
 
 
+async def test_a_daemon_that_was_started_without_a_node_runs_when_one_joins(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        await deploy(client, mode="daemon")
+        await client.ask("POST", "/v1/workloads/web/stop", {})
+        _, started = await client.ask("POST", "/v1/applications/shop/start", {})
+        await client.parts.join("pi")
+        assert len(await replicas(client, started["items"][0]["workload_id"])) == 1
+
+
 ROLLBACKS = [("rollback", {"version": 1}), ("update", {"action": "revert"})]
 SETTINGS = {
     "domains": [{"name": "shop.example.org"}],
@@ -147,7 +156,7 @@ async def test_ten_versions_are_kept(tmp_path) -> None:
         assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 5}))[0] == 200
 
 
-@pytest.mark.parametrize("setting", [{}, {"priority": 3}], ids=["as before", "with another setting"])
+@pytest.mark.parametrize("setting", [{}, {"priority": 3}, {"replicas": 2}], ids=str)
 async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(tmp_path, setting) -> None:
     async with api(tmp_path) as client:
         parts, events = client.parts, Happenings(0)
@@ -178,6 +187,7 @@ async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(t
         await deploy(client, **setting)
         assert await summaries(client) == ["web keeps restarting"]  # the first version has just done so
         assert (await versions(client))[0] == failed
+        assert parts.cluster.workloads[workload_id].wanted == setting.get("replicas", 1)
 
 
 async def test_what_people_do_to_work_and_devices_has_words(tmp_path) -> None:
