@@ -75,7 +75,8 @@ def document(
             "schedule": "* * * * *",
         }
     if journey.work == "setup":
-        workloads["prepare"] = _workload(journey, "sleep 1") | {"mode": "batch"}
+        migration = "sleep 1; exit 3" if mode == "setup-fails" else "sleep 1"
+        workloads["prepare"] = _workload(journey, migration) | {"mode": "batch"}
         workloads["store"]["together"] = {"after": {"prepare": "succeeded"}}
     if entry := workloads.get("front" if journey.reach == "name" else "store"):
         port = {"port": 8000} if journey.has_containers else {}

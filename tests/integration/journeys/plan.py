@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import covertable
 
-BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy")
+BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy", "setup-fails")
 RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "restore-offsite", "recover")
 DIMENSIONS = {
     "work": ("container", "process", "script", "schedule", "setup", "privileged"),
@@ -62,6 +62,8 @@ NEW = ("privileged", "front-proxy")
 EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "processes have no engine and no mounts": (PROCESSES, ("engine-restarted", "pruned", "host-folder")),
     "a setup task and its service run together": (("setup",), ("spread", "two-replicas")),
+    "only an app with a setup task fails in it": (
+        ("setup-fails",), (*PROCESSES, "container", "privileged", "spread", "two-replicas")),
     "each replica has its own data": (("two-replicas", "scale"), ("volume", "host-folder")),
     "a backup has only volumes": (RESTORES, ("no-data", "file", "host-folder", "two-replicas")),
     "only a Compose file has a volume for a path": (

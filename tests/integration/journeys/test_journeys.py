@@ -30,6 +30,7 @@ FIXED = [
     "script,two-replicas,file,domain,local-admin,cli,never-listens,no-event",
     "setup,pinned,volume,name,operator,dashboard,turns-unhealthy,agent-killed",
     "setup,pinned,volume,port,admin,cli,recover,node-lost",
+    "setup,one-node,volume,port,operator,cli,setup-fails,coordinator-restarted",
     "container,two-replicas,file,name,admin,kubectl,update,engine-restarted",
     "process,spread,volume,name,local-admin,cli,restore-folder,upgrade",
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",

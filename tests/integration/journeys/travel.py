@@ -129,6 +129,8 @@ class _Trip:
         elif action in BAD_UPDATES:
             began = time.monotonic()
             self._update_badly(action)
+            if action == "setup-fails":  # the failed task must not keep the old version from starting
+                self._stop("stop-start")
             self._timeline.bad_updates.append((began, time.monotonic()))
         elif action == "roll-back" and self._try("revert", self._subject) and self._can_run():
             self._expect_version(1, "a rollback", _UNWAITED_S)
