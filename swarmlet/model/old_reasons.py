@@ -79,7 +79,10 @@ def _fields_of(code: str, text: str) -> dict[str, str]:
 
 
 def lacks_route(refusal: SwarmletError, route: str) -> bool:
-    """Return whether an older coordinator has refused a request because it has no such route."""
+    """Return whether an older coordinator has refused a request because it has no such route.
+
+    ``route`` is the request's method, and the start of its path if more than one request may have failed.
+    """
     return f"there is no {route}" in refusal.what
 
 

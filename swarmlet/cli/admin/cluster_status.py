@@ -58,7 +58,7 @@ def _problems(api: Api) -> str:
     try:
         count = len(api.cluster.problems().items)
     except SwarmletError as failure:
-        return "" if lacks_route(failure, "GET /v1/problems") else f"unknown: {failure.what}"
+        return "" if lacks_route(failure, "GET") else f"unknown: {failure.what}"
     return f"{count}; to list them, run  stratoswarm problems" if count else "none"
 
 
