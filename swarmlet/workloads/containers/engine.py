@@ -159,14 +159,17 @@ class Engine:
                 self._places[key] = found_places
             return self._places[key]
 
+    def name_lock(self, name: str) -> asyncio.Lock:
+        """Return the lock to hold while moving an image's name: a pull finds its image by that name."""
+        return self._pull_locks.setdefault(name, asyncio.Lock())
+
     async def pull(self, name: str, login: str | None = None) -> None:
         """Pull an image from its registry unless another call just did; ``login`` is for the registry.
 
         Raises:
             SwarmletError: ``SWL-502`` with the engine's message, ``SWL-503`` when it went away.
         """
-        lock = self._pull_locks.setdefault(name, asyncio.Lock())
-        async with lock, self._pulls:
+        async with self.name_lock(name), self._pulls:
             if await self.image(name) is None:
                 await self._pull(name, login)
 
@@ -176,8 +179,7 @@ class Engine:
         With ``keeps_tag`` an image that has this name here keeps it: containers that start again by the name
         get what they had.
         """
-        lock = self._pull_locks.setdefault(name, asyncio.Lock())
-        async with lock, self._pulls:
+        async with self.name_lock(name), self._pulls:
             before = await self.image(name) if keeps_tag and "@" not in name else None
             try:
                 return await self._pull(name, login)

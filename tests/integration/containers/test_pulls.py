@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import contextlib
 import json
@@ -13,7 +14,10 @@ from typing import Any
 import docker
 import pytest
 
+from swarmlet.workloads.containers import engine as engines
 from swarmlet.workloads.containers.identity import LABEL_NODE
+from swarmlet.workloads.containers.images import pulled_images
+from swarmlet.workloads.driver_protocol import Node
 from tests.fakes.images import no_containers_left
 from tests.integration.harness import World, eventually
 from tests.integration.registries import Registry
@@ -142,6 +146,32 @@ def test_a_node_removes_the_images_that_it_fetched_once_no_workload_needs_them(
         world.stratoswarm_ok("stop", "--app", "shop")
         world.stratoswarm_ok("rm", "shop")
         eventually(lambda: present() == "a", "the removal of the images of a removed app")
+
+
+def test_a_pull_returns_the_new_image_while_an_earlier_update_is_cleaned_up(
+    hub: Registry, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asyncio.run(pull_during_a_cleanup(hub, monkeypatch))
+
+
+async def pull_during_a_cleanup(hub: Registry, monkeypatch: pytest.MonkeyPatch) -> None:
+    engine, name = engines.Engine("auto", Node("cluster", "uid", "pi")), version(hub, "one")
+    old = await engine.pull_anew(name, None, keeps_tag=True)
+    await pulled_images.mark(engine, name, old)
+    digest = (await pulled_images.describe(engine, name, old)).digests[0]
+    version(hub, "two")
+    new = await engine.pull_anew(name, None, keeps_tag=True)  # as a dry run does
+    await pulled_images.mark(engine, name, new)
+    pull, cleanups = engines.watch_pull, []
+
+    async def pull_then_clean_up(*arguments) -> None:
+        await pull(*arguments)
+        cleanups.append(asyncio.ensure_future(pulled_images.tidy(engine, name, [digest], digest)))
+        await asyncio.wait(cleanups, timeout=2)
+
+    monkeypatch.setattr(engines, "watch_pull", pull_then_clean_up)
+    assert (await engine.pull_anew(name, None, keeps_tag=True)).identity == new.identity
+    await cleanups[0]
 
 
 def test_a_new_image_for_another_processor_restarts_nothing_and_keeps_the_way_back(

@@ -95,9 +95,10 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
         short_name(tag): tag for tag in tags if short_name(tag).startswith(short_name(repository) + _OURS)
     }
     if current := images.get(meant):
-        holder = await engine.image(name)
-        if holder is None or short_name(_tag_of(name, holder)) in {*kept, *ours}:
-            await engine.tag(current.identity, name)
+        async with engine.name_lock(name):
+            holder = await engine.image(name)
+            if holder is None or short_name(_tag_of(name, holder)) in {*kept, *ours}:
+                await engine.tag(current.identity, name)
     for short, tag in ours.items():
         if short not in kept:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError):
