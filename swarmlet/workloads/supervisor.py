@@ -95,7 +95,7 @@ class Supervisor:
         work = WorkDirs(str(Path(settings.data_dir, "work")))
         self._work = work
         self._outbox = Outbox(partial(_call_later, BEGINNING_S), partial(_call_later, COLLECT_S))
-        self._room = room = Room(settings.limits, lambda: sum(work.usage().values()))
+        self._room = room = Room(settings.limits, work.usage)
         self.contents = contents = Contents(Path(settings.data_dir, "content"), self._outbox.notify, room)
         self._guard = Guard(settings.data_dir, settings.node)
         self._given_drivers = drivers

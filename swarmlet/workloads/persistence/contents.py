@@ -12,7 +12,7 @@ import errno
 import itertools
 import os
 import threading
-from collections.abc import AsyncIterator, Callable, Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
 from swarmlet.errors import Code, SwarmletError, error
@@ -139,10 +139,13 @@ class Contents:
                 return f"downloaded {received / 1e6:.0f} of {file.size / 1e6:.0f} MB of {name}"
         return ""
 
-    async def fit(self, limit: int) -> int:
-        """Remove unused files, then outputs of tasks, until all fit into ``limit``; return their bytes."""
-        shrink = fit if self.room is None else self.room.fit
-        return await asyncio.to_thread(shrink, self._directory, limit, self._in_use())
+    async def fit(self, lent: int, usage: Mapping[str, int]) -> int:
+        """Remove unused files, then outputs, until they and ``usage`` fit into ``lent``; return the total."""
+        used = sum(usage.values())
+        arguments = self._directory, max(0, lent - used), self._in_use()
+        if self.room is None:
+            return used + await asyncio.to_thread(fit, *arguments)
+        return used + await asyncio.to_thread(self.room.fit, *arguments, usage)
 
     async def run(self) -> None:
         """Remove files that were unused for a while, until cancelled."""

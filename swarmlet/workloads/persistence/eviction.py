@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -32,13 +32,17 @@ class _Kept(NamedTuple):
 
 
 class Evictable(Protocol):
-    """Stored files that give way to running work."""
+    """Stored files that give way to running work.
 
-    def used(self) -> int:
+    ``usage`` is a measurement of the bytes of each assignment. Outputs are left out if their originals are
+    part of it, or they would count twice.
+    """
+
+    def used(self, usage: Mapping[str, int]) -> int:
         """Return the bytes that they take."""
         ...
 
-    def evict(self, wanted: int) -> int:
+    def evict(self, wanted: int, usage: Mapping[str, int]) -> int:
         """Free ``wanted`` bytes, if that is possible; return the freed bytes."""
         ...
 
@@ -46,8 +50,8 @@ class Evictable(Protocol):
 class Room:
     """Limits the size of a directory of files."""
 
-    def __init__(self, limits: Limits, beside: Callable[[], int]) -> None:
-        """Stay within ``limits``; ``beside`` returns the bytes that private directories use of them."""
+    def __init__(self, limits: Limits, beside: Callable[[], Mapping[str, int]]) -> None:
+        """Stay within ``limits``; ``beside`` returns the bytes that each assignment uses of them."""
         self._limits = limits
         self._beside = beside
         #: The outputs of ended tasks, once this node has any.
@@ -61,28 +65,30 @@ class Room:
         """
         status = os.statvfs(directory)
         missing_space = missing + SPARE - status.f_bavail * status.f_frsize
-        if missing_space > 0 and self._free(directory, missing_space, needed) < missing_space:
+        if missing_space > 0 and self._free(directory, missing_space, needed, {}) < missing_space:
             raise error(Code.DISK_FULL, path=str(directory))
         if self._limits.storage_gb is not None:
-            lent = int(self._limits.storage_gb * 1e9)
-            excess = self._beside() + self._outputs() + used(directory) + missing - lent
-            if excess > 0 and self._free(directory, excess, needed) < excess:
+            lent, usage = int(self._limits.storage_gb * 1e9), self._beside()
+            excess = sum(usage.values()) + self._outputs(usage) + used(directory) + missing - lent
+            if excess > 0 and self._free(directory, excess, needed, usage) < excess:
                 beside = f"other files on the node use {(lent - missing + excess) / 1e6:.1f} MB"
                 wanted = f"the workload's files need {missing / 1e6:.1f} MB more while {beside}"
                 raise error(Code.OVER_LIMIT, wanted=wanted, limit=f"{lent / 1e6:g} MB", key=STORAGE_KEY)
 
-    def fit(self, directory: Path, limit: int, needed: Collection[str]) -> int:
+    def fit(self, directory: Path, limit: int, needed: Collection[str], usage: Mapping[str, int]) -> int:
         """Remove unused files and outputs until all take less than ``limit`` bytes; return their bytes."""
-        outputs = self._outputs()
+        outputs = self._outputs(usage)
         total = outputs + fit(directory, max(0, limit - outputs), needed)
-        return total - self.results.evict(total - limit + 1) if self.results and total >= limit else total
+        if self.results and total >= limit:
+            total -= self.results.evict(total - limit + 1, usage)
+        return total
 
-    def _outputs(self) -> int:
-        return self.results.used() if self.results else 0
+    def _outputs(self, usage: Mapping[str, int]) -> int:
+        return self.results.used(usage) if self.results else 0
 
-    def _free(self, directory: Path, wanted: int, needed: Collection[str]) -> int:
+    def _free(self, directory: Path, wanted: int, needed: Collection[str], usage: Mapping[str, int]) -> int:
         freed = _free(directory, wanted, needed)
-        return freed + self.results.evict(wanted - freed) if self.results and freed < wanted else freed
+        return freed + self.results.evict(wanted - freed, usage) if self.results and freed < wanted else freed
 
 
 def used(directory: Path) -> int:

@@ -111,8 +111,8 @@ class ProcessDriver:
             raise error(Code.COMMAND_FORBIDDEN, node=self._node.name, detail=problem)
         try:
             if self._limits.storage_gb is not None:
-                used = sum((await asyncio.to_thread(self._work.usage)).values())
-                used += await self._contents.fit(max(0, int(self._limits.storage_gb * 1e9) - used))
+                usage = await asyncio.to_thread(self._work.usage)
+                used = await self._contents.fit(int(self._limits.storage_gb * 1e9), usage)
                 full = storage_refusal(used, self._limits)
                 self._full = None if full is None else str(full)
                 if full is not None:

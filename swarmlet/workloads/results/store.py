@@ -12,7 +12,7 @@ import contextlib
 import math
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
@@ -111,7 +111,7 @@ class Results:
         """Count the outputs of a task whose own files are gone, and evict the oldest beyond the limit."""
         self._held.discard(assignment_id)
         if self._lent != math.inf:
-            await self._contents.fit(max(0, int(await self._left_for(""))))
+            await self._contents.fit(int(self._lent), await asyncio.to_thread(self._work.usage))
 
     async def run(self) -> None:
         """Remove outputs when their time is over, until cancelled."""
@@ -143,23 +143,28 @@ class Results:
             hint = "run the task again, and copy the outputs sooner or give the node more storage"
         raise error(Code.OUTPUTS_GONE, workload=workload, detail=detail, hint=hint)
 
-    def used(self) -> int:
+    def used(self, usage: Mapping[str, int]) -> int:
         """Return the bytes of all outputs that count by themselves."""
         with self._lock:
-            return sum(about.size for name, about in self._known().items() if name not in self._held)
+            return sum(about.size for about in self._counted(usage).values())
 
-    def evict(self, wanted: int) -> int:
+    def evict(self, wanted: int, usage: Mapping[str, int]) -> int:
         """Remove the oldest outputs to free ``wanted`` bytes, if that is possible; return the bytes."""
         with self._lock:
-            if wanted > self.used():
+            if wanted > self.used(usage):
                 return 0
             freed = 0
-            for name, about in sorted(self._known().items(), key=lambda item: item[1].since_ms):
-                if freed < wanted and about.size and name not in self._held:
+            for name, about in sorted(self._counted(usage).items(), key=lambda item: item[1].since_ms):
+                if freed < wanted and about.size:
                     self._remove(name)
                     self._remember(name, About(about.since_ms, about.until_ms, evicted=True))
                     freed += about.size
             return freed
+
+    def _counted(self, usage: Mapping[str, int]) -> dict[str, About]:
+        # ``usage`` may be older than a release, and an agent that has restarted holds nothing.
+        known = self._known().items()
+        return {name: about for name, about in known if name not in self._held and not usage.get(name)}
 
     def clear(self) -> None:
         """Remove all outputs."""
@@ -239,7 +244,7 @@ class Results:
         """Return whether the disk has room for ``size`` more bytes, after evicting older outputs."""
         status = os.statvfs(self._directory)
         missing = size + SPARE - status.f_bavail * status.f_frsize
-        return missing <= 0 or self.evict(missing) > 0
+        return missing <= 0 or self.evict(missing, {}) > 0
 
     def _known(self) -> dict[str, About]:
         """Return the records, which are read once; remove what an earlier agent left unfinished."""

@@ -105,8 +105,7 @@ class StorageWatch:
         if self._limits.storage_gb is None:
             return spare
         lent = int(self._limits.storage_gb * 1e9)
-        used = sum(usage.values())
-        used += await self._contents.fit(max(0, lent - used))
+        used = await self._contents.fit(lent, usage)
         full = storage_refusal(used, self._limits)
         # When that workload is being ended already, no other workload is ended for it.
         key = None if full is None else self._running().get(grown_most(usage, before))

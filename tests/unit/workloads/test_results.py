@@ -41,7 +41,7 @@ def test_the_first_format_is_read_and_what_an_agent_left_unfinished_is_removed(t
     results = sample_in(tmp_path)
     shutil.copytree(SAMPLE / KEPT, tmp_path / "results" / "a.0.1.part")
     files, about = results.find(KEPT, "train")
-    assert ((files / "out/score").read_text(), [*about.faults], results.used()) == (
+    assert ((files / "out/score").read_text(), [*about.faults], results.used({})) == (
         "0.93\n",
         ["/never"],
         8192,
@@ -62,17 +62,17 @@ async def test_outputs_are_removed_when_their_time_is_over(tmp_path: Path) -> No
 
 
 def test_cached_files_go_before_outputs_and_outputs_stay_if_their_room_would_not_help(tmp_path: Path) -> None:
-    room, cache = Room(Limits(storage_gb=20_000 / 1e9), lambda: 0), tmp_path / "content"
+    room, cache = Room(Limits(storage_gb=20_000 / 1e9), dict), tmp_path / "content"
     room.results = sample_in(tmp_path)
     cache.mkdir()
     (cache / "unused").write_bytes(b"x" * 8192)
     room.make(cache, 10_000, ())
-    assert ([*cache.iterdir()], room.results.used()) == ([], 8192)
+    assert ([*cache.iterdir()], room.results.used({})) == ([], 8192)
     with pytest.raises(SwarmletError, match="SWL-506"):
         room.make(cache, 30_000, ())
-    assert room.fit(cache, 0, ()) == 8192
+    assert room.fit(cache, 0, (), {}) == 8192
     room.make(cache, 15_000, ())
-    assert room.results.used() == 0
+    assert room.results.used({}) == 0
 
 
 def collected(directory: Path, limit: float = math.inf, *, has_room: bool = True) -> Tree:
@@ -134,3 +134,13 @@ def test_outputs_that_no_node_could_keep_are_refused_before_the_task_runs(
 ) -> None:
     request = msgspec.convert({"kind": "process", "command": ["train"], **fields}, SubmitRequest)
     assert [fault in refusal.detail for refusal in refusals(request)] == [True] * bool(fault)
+
+
+def test_outputs_do_not_count_twice_while_their_task_has_files_after_a_restart(tmp_path: Path) -> None:
+    usage = {KEPT: 8192}
+    room, cache = Room(Limits(storage_gb=12_000 / 1e9), lambda: usage), tmp_path / "content"
+    room.results = sample_in(tmp_path)
+    cache.mkdir()
+    room.make(cache, 1000, ())
+    assert room.fit(cache, 12_000 - 8192, (), usage) == 0
+    assert room.results.used({}) == 8192

@@ -27,7 +27,7 @@ def names(directory: Path) -> set[str]:
 
 def test_the_oldest_unused_go_first_and_never_what_is_needed(tmp_path: Path) -> None:
     kept(tmp_path, needed=900, old=800, older=850, new=1)
-    lent = eviction.Room(Limits(storage_gb=0.0065), lambda: 2 * MB)
+    lent = eviction.Room(Limits(storage_gb=0.0065), lambda: {"a": 2 * MB})
     lent.make(tmp_path, 2 * MB, {"needed"})
     assert names(tmp_path) == {"needed", "new"}
 
@@ -35,14 +35,14 @@ def test_the_oldest_unused_go_first_and_never_what_is_needed(tmp_path: Path) -> 
 def test_more_than_is_lent_is_refused_with_the_numbers(tmp_path: Path) -> None:
     kept(tmp_path, needed=900)
     with pytest.raises(SwarmletError, match="more while other files on the node use") as refusal:
-        eviction.Room(Limits(storage_gb=0.005), lambda: 0).make(tmp_path, 5 * MB, {"needed"})
+        eviction.Room(Limits(storage_gb=0.005), dict).make(tmp_path, 5 * MB, {"needed"})
     assert refusal.value.code == "SWL-506"
     assert names(tmp_path) == {"needed"}
 
 
 def test_a_full_disk_is_told_before_anything_comes(tmp_path: Path) -> None:
     with pytest.raises(SwarmletError, match="is full") as refusal:
-        eviction.Room(Limits(), lambda: 0).make(tmp_path, 1 << 50, ())
+        eviction.Room(Limits(), dict).make(tmp_path, 1 << 50, ())
     assert refusal.value.code == "SWL-302"
 
 
