@@ -154,10 +154,28 @@ def _compare_only_shared_packages() -> None:
     versions.error_message = error_message
 
 
+def _warn_of_missing_modules(scheduler: Any) -> None:
+    """Warn clients of tasks that need a module which nodes lack. joblib would wait for them in silence."""
+    report = scheduler.report
+
+    def report_and_warn(message: dict[str, Any], *args: Any, **kwargs: Any) -> None:
+        cause = message.get("op") == "task-erred" and getattr(sys.exception(), "__cause__", None)
+        if isinstance(cause, ModuleNotFoundError):
+            scheduler.log_event(
+                "warn",
+                f"tasks cannot run, because the nodes do not have the module {cause.name};"
+                " import it or add it to requirements, and create a new SwarmCluster",
+            )
+        report(message, *args, **kwargs)
+
+    scheduler.report = report_and_warn
+
+
 async def _run_scheduler(settings: Settings, **listening: Any) -> None:
     _compare_only_shared_packages()
     scheduler = distributed.Scheduler(dashboard=settings.dashboard, **listening)
     scheduler.http_server.stop()  # every program of the node could open that port
+    _warn_of_missing_modules(scheduler)
 
     async def serve_dashboard(comm: Any) -> Any:
         near, far = socket.socketpair()

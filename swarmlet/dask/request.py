@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import sys
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -103,14 +104,21 @@ def worker_request(
 def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, bokeh: bool) -> Environment:
     """Return the program's environment, with Dask and the program for nodes."""
     modules = {name for name in _used_modules() if name.partition(".")[0] != "swarmlet"}
-    own = environment_of([*modules, *_ALWAYS, *_COLLECTIONS], requirements, reporter)
+    always = [*_ALWAYS, *_warning_modules()]
+    own = environment_of([*modules, *always, *_COLLECTIONS], requirements, reporter)
     named = {installed.name_of(line) for line in own.requirements}
-    of_dask = installed.pinned(installed.providers([*_ALWAYS, *(["bokeh"] if bokeh else [])]))
+    of_dask = installed.pinned(installed.providers([*always, *(["bokeh"] if bokeh else [])]))
     further = (line for line in of_dask if installed.name_of(line) not in named)
     program = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM)
     return own._replace(
         requirements=(*own.requirements, *further), files=(*own.files, program), imported=frozenset()
     )
+
+
+def _warning_modules() -> set[str]:
+    """Return the modules of filtered warnings, such as IPython's; scikit-learn sends them with every task."""
+    names = {getattr(one[2], "__module__", "builtins").partition(".")[0] for one in warnings.filters}
+    return names - sys.stdlib_module_names - {"__main__"} if imports.is_here("sklearn") else set()
 
 
 def _used_modules() -> Iterator[str]:

@@ -105,6 +105,11 @@ CELLS = [
     "pool = swarm.executor(1)\nassert pool.submit(order.total).result() == 50",
     "RATE = 7\nassert pool.submit(order.total).result() == 70",
     "assert [*swarm.map(abs, (n for n in (-1, -2)))] == [1, 2]\nswarm.close()",
+    "import joblib\nfrom sklearn import linear_model, model_selection\nfrom swarmlet.dask import SwarmCluster",
+    "search = model_selection.GridSearchCV(linear_model.Ridge(), {'alpha': [1, 2]}, n_jobs=-1)",
+    "cluster = SwarmCluster(2)\nclient = cluster.get_client()",
+    "with joblib.parallel_config(backend='dask'):\n    search.fit([[n] for n in range(20)], range(20))",
+    "client.close()\ncluster.close()",
 ]  # fmt: skip
 
 

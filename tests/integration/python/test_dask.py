@@ -137,3 +137,28 @@ def test_what_cannot_work_is_refused_before_anything_starts(world: World, run: R
     for line, words in zip(run(REFUSED, limited.strip()), expected, strict=True):
         assert words in line
     assert len(world.ask("/v1/workloads?all=true")["items"]) == before
+
+
+LATE_MODULES = """
+import importlib, warnings
+from swarmlet.dask import SwarmCluster
+
+warnings.filterwarnings("ignore", category=importlib.import_module("".join(["pyt", "est"])).PytestWarning)
+client = SwarmCluster(1, memory="300m", dashboard=False).get_client()
+print(client.submit(bool, warnings.filters).result())  # as scikit-learn's tasks carry them
+with warnings.catch_warnings(record=True) as seen:
+    client.submit(importlib.import_module("".join(["la", "te"])).Notice).exception()
+    client.submit(int).result()
+print(*(one.message for one in seen))
+"""
+
+
+def test_the_modules_of_warning_filters_come_along_and_a_missing_module_is_named(
+    run: Run, tmp_path: Path
+) -> None:
+    for name in ("late", "sklearn"):
+        (tmp_path / f"{name}.py").write_text("class Notice(Warning): pass")
+    for line in installed.pinned(["distributed"]):
+        pack_installed(installed.name_of(line), tmp_path)
+    worked, warning = run(LATE_MODULES)
+    assert (worked, "the nodes do not have the module late" in warning) == ("True", True)
