@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import islice, takewhile
@@ -20,17 +21,25 @@ _LONGEST_PATH: Final = 4096
 
 
 class Places(NamedTuple):
-    """The ``folders`` that a worker's directory stands for, and the files and folders that are ``listed``."""
+    """The paths of this machine that matter to a worker.
+
+    Attributes:
+        folders: The folders that the worker's directory stands for.
+        listed: The files and folders that are sent.
+        project: The folder of the project, whose other files the user may expect on the nodes too.
+        start: Where the current directory is below the folder, if the program uses files outside it.
+    """
 
     folders: tuple[Path, ...] = ()
     listed: tuple[Path, ...] = ()
+    project: Path | None = None
+    start: str = ""
 
     def links(self) -> Iterator[tuple[str, str]]:
         """Yield the paths that listed files have here, each with the name that it gets on the nodes."""
         for path in self.listed:
-            below = (
-                one for one in self.folders if path.is_relative_to(one) and one not in {path, path.parent}
-            )
+            unneeded = () if self.start else (path, path.parent)
+            below = (one for one in self.folders if path.is_relative_to(one) and one not in unneeded)
             yield from ((path.relative_to(folder).as_posix(), path.name) for folder in below)
 
     def times(self) -> Iterator[tuple[str, int]]:
@@ -45,10 +54,10 @@ class Places(NamedTuple):
 
         Of a pattern or a template, the folders before its first placeholder count.
         """
+        path = PurePath(os.path.normpath(path))
         fixed = PurePath(*takewhile(_PLACEHOLDERS.isdisjoint, path.parts))
-        if ".." not in path.parts and any(
-            path.is_relative_to(one) or one.is_relative_to(fixed) for one in self.listed
-        ):
+        # "/" holds every file, but is more often a separator than a folder.
+        if any(path.is_relative_to(one) or (fixed.name and one.is_relative_to(fixed)) for one in self.listed):
             for folder in reversed(self.folders):
                 if path.is_relative_to(folder):
                     return folder, path.relative_to(folder).as_posix()
@@ -56,10 +65,14 @@ class Places(NamedTuple):
 
     def is_left_behind(self, path: PurePath) -> bool:
         """Return whether a path names a file or folder of the project that workers do not have."""
-        return self._is_inside(path) and not self.split(path) and os.path.exists(path)  # noqa: PTH110 - never fails
+        is_relative = bool(self.project and path.parts and not path.is_absolute())
+        is_expected = is_relative or self._is_inside(path)
+        return is_expected and os.path.exists(path) and not self.split(_absolute(path))  # noqa: PTH110 - never fails
 
     def _is_inside(self, path: PurePath) -> bool:
-        return any(path.is_relative_to(folder) and folder.parent != folder for folder in self.folders)
+        folders = (self.project, *(() if self.start else self.folders))
+        is_of_python = path.is_relative_to(sys.prefix) and sys.prefix != sys.base_prefix
+        return not is_of_python and any(one and one.name and path.is_relative_to(one) for one in folders)
 
     def lost_path(self, value: object) -> str | Path | None:
         """Return a path among the first parts of a value that workers lack; only a ``Path`` is redirected."""
@@ -95,6 +108,20 @@ def places_of(files: object) -> Places:
     """Return the places for the argument ``files``; one that names its own targets lists nothing."""
     script, here = main_file(), Path.cwd()
     folders = (here,) if script is None or script.is_relative_to(here) else (here, script.parent)
-    named = files if isinstance(files, list | tuple) else () if isinstance(files, Mapping | None) else [files]
-    paths = (Path(str(one)).expanduser().absolute() for one in named)
-    return Places(folders, tuple(path for path in paths if ".." not in path.parts and os.path.exists(path)))  # noqa: PTH110
+    if isinstance(files, Mapping):
+        return Places(folders)
+    named = files if isinstance(files, list | tuple) else () if files is None else [files]
+    given = (Path(str(one)).expanduser() for one in named)
+    paths = [path for path in given if os.path.exists(path)]  # noqa: PTH110 - never fails
+    listed = tuple(map(_absolute, paths))
+    projects = (one for one in (here, *here.parents) if os.path.exists(one / "pyproject.toml"))  # noqa: PTH110
+    project = next(projects, here)
+    if any(".." in path.parts or not any(map(path.absolute().is_relative_to, folders)) for path in paths):
+        with contextlib.suppress(ValueError):  # on Windows, they may be on different drives
+            top = Path(os.path.commonpath([project, *folders, *(path.parent for path in listed)]))
+            return Places((top,), listed, project, here.relative_to(top).as_posix())
+    return Places(folders, listed, project)
+
+
+def _absolute(path: PurePath) -> Path:
+    return Path(os.path.abspath(path))  # noqa: PTH100 - it removes "..", but follows no link

@@ -50,6 +50,7 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         script=script.relative_to(places.folders[-1]).as_posix() if script else "main.py",
         links=dict(places.links()),
         folder=str(places.folders[-1]) if places.listed else "",
+        start=places.start,
         times=dict(places.times()),
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",

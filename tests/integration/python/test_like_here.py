@@ -336,6 +336,33 @@ def test_paths_and_patterns_lead_to_the_copies_of_files_and_back(tmp_path: Path)
     same_output(tmp_path)
 
 
+FROM_A_SUBFOLDER = """
+import pathlib
+from ways import WAY, mapped
+DATA, ROOT, SLASH = pathlib.Path("../data"), pathlib.Path.cwd().parent, "/"
+WHOLE, TEXT = pathlib.Path.cwd() / "../data", str(ROOT / "data/t.csv")
+def read(path):
+    assert WAY == "here" or open("t.csv" if "csv" in str(files[0]) else "data/t.csv").read() == "1"
+    names = path, "../data/t.csv", TEXT, "own.txt", pathlib.Path(__file__).parents[1] / "data/t.csv"
+    found = [[*folder.glob("*.csv")] for folder in (DATA, WHOLE.resolve(), ROOT / "data")]
+    return [open(name).read() for name in names], found, path.resolve(), SLASH
+for files in ([DATA], ["../data/t.csv"], [ROOT / "data"], [DATA, DATA / "t.csv"], [DATA, "/etc/passwd"]):
+    print(mapped(read, [*DATA.glob("*.csv")], files=[*files, "own.txt"]))
+"""
+
+
+def test_files_outside_the_current_folder_are_where_they_are_here(tmp_path: Path) -> None:
+    write(tmp_path, {"notebooks/main.py": FROM_A_SUBFOLDER, "notebooks/own.txt": "2", "data/t.csv": "1"})
+    same_output(tmp_path / "notebooks")
+
+
+@pytest.mark.parametrize("path", ['Path("../data")', 'Path.cwd().parent / "data"', 'Path("main.py")'])
+def test_a_path_of_the_project_that_is_not_sent_gets_a_warning(tmp_path: Path, path: str) -> None:
+    main = f"from pathlib import Path\nfrom ways import mapped\nDATA = {path}\nmapped(lambda _: DATA, [0])"
+    write(tmp_path, {"notebooks/main.py": main, "pyproject.toml": "", "data/t.csv": "1"})
+    assert "which does not exist on the nodes: list" in run(tmp_path / "notebooks", "nodes").stderr
+
+
 BY_NAME = """
 import datetime, importlib.util, own, time
 from ways import WAY, mapped

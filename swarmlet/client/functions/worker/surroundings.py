@@ -15,6 +15,8 @@ from . import definitions
 
 #: Whether the user has chosen a time zone for the workers, with ``env``.
 _HAS_ZONE = "TZ" in os.environ
+#: Stands for the client's folder if that is above the client's current directory, so that ``../data`` works.
+_TREE = ".project"
 
 
 class Surroundings(TypedDict):
@@ -25,6 +27,7 @@ class Surroundings(TypedDict):
         script: The path of the script in the worker's directory, though it is not there.
         links: The further paths of files in that directory, each with the file's own.
         folder: The folder of the client that the directory stands for, if it has any of its files.
+        start: The client's current directory below that folder, if it sends files from outside it.
         times: The times of modification of those files, in ns; uploads do not keep them.
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
@@ -37,6 +40,7 @@ class Surroundings(TypedDict):
     script: str
     links: dict[str, str]
     folder: str
+    start: str
     times: dict[str, int]
     arguments: list[str]
     log_format: str
@@ -47,6 +51,13 @@ class Surroundings(TypedDict):
 
 def take(given: Surroundings) -> None:
     """Set this process up."""
+    for path, modified in given["times"].items():
+        with contextlib.suppress(OSError):  # the upload has left it out
+            os.utime(path, ns=(modified, modified))
+    if given["start"]:
+        _arrange(given["links"], given["start"])
+        os.chdir(_TREE)
+    links = {} if given["start"] else given["links"]
     main = vars(sys.modules[definitions.MAIN])
     for name in [name for name in main if not name.startswith("__")]:
         del main[name]
@@ -55,13 +66,11 @@ def take(given: Surroundings) -> None:
     main.update(__spec__=spec, __package__=given["package"], __file__=os.path.abspath(given["script"]))  # noqa: PTH100
     definitions.use_main_module()
     sys.argv[:] = given["arguments"]
-    _link(given["links"], given["script"])
+    _link(links, given["script"])
     if given["folder"]:
         definitions.path_in(given["folder"], "")
-        definitions.own_paths.update((own, path) for path, own in given["links"].items())
-    for path, modified in given["times"].items():
-        with contextlib.suppress(OSError):  # the upload has left it out
-            os.utime(path, ns=(modified, modified))
+        definitions.own_paths.update((own, path) for path, own in links.items())
+    os.chdir(given["start"] or ".")
     if given["log_format"]:
         with contextlib.suppress(ValueError):  # a format of another style
             logging.basicConfig(format=given["log_format"])
@@ -89,6 +98,23 @@ def use_zone(given: Surroundings) -> None:
 
 def _is_module(name: str) -> bool:
     return name.endswith(".py") or os.path.exists(f"{name}/__init__.py")  # noqa: PTH110 - pathlib is slow to import
+
+
+def _arrange(places: Mapping[str, str], start: str) -> None:
+    """Move the sent files into a tree like the client's; ``start`` in it gets a link to each by its name."""
+    from pathlib import Path  # noqa: PLC0415 - slow to import
+
+    home = Path.cwd()
+    for path, name in sorted(places.items()):
+        sent, place = home / name, home / _TREE / path
+        if sent.exists() and not place.exists():
+            place.parent.mkdir(parents=True, exist_ok=True)
+            sent.symlink_to(sent.rename(place))
+    (home / _TREE / start).mkdir(parents=True, exist_ok=True)
+    for entry in home.iterdir():
+        if entry.name != _TREE:
+            with contextlib.suppress(FileExistsError):
+                (home / _TREE / start / entry.name).symlink_to(entry)
 
 
 def _link(links: Mapping[str, str], script: str) -> None:
