@@ -66,12 +66,13 @@ write_files:
       ProtectKernelModules=yes
       ProtectKernelTunables=yes
       LockPersonality=yes
-      RestrictNamespaces=yes
+      RestrictNamespaces=user mnt
       RestrictRealtime=yes
       RestrictSUIDSGID=yes
       RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
       SystemCallArchitectures=native
       SystemCallFilter=@system-service landlock_create_ruleset landlock_add_rule landlock_restrict_self
+      SystemCallFilter=mount
       SystemCallErrorNumber=EPERM
 
       [Install]

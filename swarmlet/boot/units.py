@@ -104,13 +104,16 @@ ProtectKernelTunables=yes
 """
 _CALLS: Final = """\
 LockPersonality=yes
-RestrictNamespaces=yes
+# With these and with mount, the agent gives each process workload its own /tmp and /dev/shm. The workload's
+# sandbox then forbids them.
+RestrictNamespaces=user mnt
 RestrictRealtime=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
 SystemCallArchitectures=native
 # Landlock by name, because older versions of systemd do not know it. Workloads need it for their sandbox.
 SystemCallFilter=@system-service landlock_create_ruleset landlock_add_rule landlock_restrict_self
+SystemCallFilter=mount
 SystemCallErrorNumber=EPERM
 # These stay open because the agent or its workloads need them: control groups (for limits), other processes
 # in /proc (to check who uses the control socket), memory that is written and then executed (for interpreters
@@ -161,7 +164,8 @@ _COORDINATOR_ALONE: Final = """\
 # No workloads run here, and devices count on the coordinator more than on other programs.
 ProtectControlGroups=yes
 MemoryDenyWriteExecute=yes
-SystemCallFilter=~@privileged
+RestrictNamespaces=yes
+SystemCallFilter=~@privileged mount
 OOMScoreAdjust=-500
 """
 #: systemd's names for the processors of the one-file programs.

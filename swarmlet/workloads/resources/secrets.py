@@ -231,8 +231,8 @@ class Secrets:
         places = _places()
         if job.assignment.spec.kind.needs_engine:
             places = places[::-1]
-        elif runtime_directory():
-            places = places[:-1]  # processes end with the agent, and their users may not enter it
+        elif kept := runtime_directory():  # if the agent is root, its processes' users may not enter it
+            places = (kept, *places) if os.geteuid() else places[:-1]
         if _logout_risk():
             places = (_LASTING, *places)
         mounts = parse_mounts(Path("/proc/self/mountinfo").read_text(errors="replace"))

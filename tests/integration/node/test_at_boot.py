@@ -144,7 +144,8 @@ def test_one_line_of_root_gives_a_node_that_stays(boot, cluster, debian):
     assert device.run("ps -o user= -p $(cat /var/lib/swarmlet/agent.lock)").text.strip() != "root"
     assert "systemd runs the agent and starts it at boot" in device.run("swarmlet doctor").text
     cluster.ask("secret", "set", "key", "--file", __file__)
-    cluster.ask("run", "--wait", "--secret", "key", "--", "sh", "-c", "whoami && test -s $SWARM_SECRETS/key")
+    script = "whoami && test -s $SWARM_SECRETS/key && touch /tmp/a /dev/shm/a && ! unshare --user true"
+    cluster.ask("run", "--wait", "--secret", "key", "--", "sh", "-c", script)
     assert "with sudo" in device.run("swarmlet status", user=USER, check=False).text
     device.run("systemctl stop swarmlet")
     assert "swarmlet join --at-boot" in device.run("swarmlet status", check=False).text

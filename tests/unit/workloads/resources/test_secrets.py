@@ -267,7 +267,8 @@ async def test_secrets_of_containers_lie_where_the_unit_keeps_them(
     with tempfile.TemporaryDirectory(dir="/dev/shm", suffix="-kept") as kept:
         monkeypatch.setenv("RUNTIME_DIRECTORY", kept)
         assert (await cluster.provider.grant(cluster.job(image="web"))).places[0].source.startswith(kept)
-        assert not (await cluster.provider.grant(cluster.job())).places[0].source.startswith(kept)
+        of_process = (await cluster.provider.grant(cluster.job())).places[0].source
+        assert of_process.startswith(kept) == (os.geteuid() != 0)
 
 
 async def test_a_place_that_the_unit_closes_is_passed_over(cluster: Cluster, monkeypatch) -> None:
