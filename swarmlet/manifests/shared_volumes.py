@@ -20,12 +20,16 @@ class SharingFault(NamedTuple):
     detail: str
 
 
-def sharing_faults(workloads: Iterable[WorkloadFields], app: str) -> Iterator[SharingFault]:
+def sharing_faults(
+    workloads: Iterable[WorkloadFields], app: str, *, are_stored: bool = False
+) -> Iterator[SharingFault]:
     """Yield a fault for each volume that is said to belong to a workload that does not have it.
 
     Args:
         workloads: The workloads of one request.
         app: Their application; without one they share nothing.
+        are_stored: Whether the cluster may have run them. After a rollback or a partial deployment, a volume
+            can keep the name of an owner that no longer uses it.
     """
     by_name = {workload.name: workload for workload in workloads}
     for workload in by_name.values():
@@ -40,7 +44,7 @@ def sharing_faults(workloads: Iterable[WorkloadFields], app: str) -> Iterator[Sh
                 )
             elif owner is None:
                 detail = f"this file has no workload named {volume.of}"
-            elif _own(owner, volume.name) is None:
+            elif _own(owner, volume.name) is None and not are_stored:
                 detail = f"{volume.of} does not define a volume {volume.name}"
             elif owner.kind.needs_engine is not workload.kind.needs_engine:
                 detail = (

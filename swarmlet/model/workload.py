@@ -611,7 +611,7 @@ def stays_failed(spec: WorkloadFields) -> bool:
     return spec.mode is Mode.SERVICE and spec.restart is RestartPolicy.NEVER
 
 
-def ends_by_itself(spec: WorkloadSpec) -> bool:
+def ends_by_itself(spec: WorkloadFields) -> bool:
     """Return whether a workload runs to its end: a new version does not replace its running replicas."""
     return spec.mode is Mode.BATCH or (spec.mode is None and spec.restart is not RestartPolicy.ALWAYS)
 

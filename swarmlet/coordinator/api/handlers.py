@@ -274,6 +274,7 @@ async def apply_deployment(call: Call[DeployRequest]) -> DeploymentView:
         raise invalid_request(
             "this endpoint does not copy volumes", "send the request to  POST /v1/deployments/copies"
         )
+    deploy.refuse_unknown_volumes(call.body)
     return await deploy.deploy(call.context, call.body)
 
 

@@ -121,7 +121,7 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
         if wanted.availability is not Availability.ACTIVE:
             reason += f"; first run  stratoswarm nodes uncordon {wanted.name}"
         elif unmet(demand.constraints, wanted):
-            reason += "; change the workload's constraints and deploy it again"
+            reason += "; remove that constraint from the file and deploy it again"
     if fixed := why_not_copied(specs):
         target, reason = (
             "",

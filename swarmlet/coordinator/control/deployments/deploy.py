@@ -17,6 +17,7 @@ from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
+    backup_schedules,
     domain_claims,
     file_volumes,
     host_names,
@@ -259,6 +260,9 @@ async def enact(context: Context, plan: Plan) -> None:
             if row is not None and change in changes and (change is Change.UPDATE or finding):
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
+    if schedules := tuple(backup_schedules.adjustments(request, diffs)):
+        first = Deploy(at_ms=now_ms, actor=context.actor, app=request.app, adjust=schedules)
+        await context.writer.apply(await without_unknown_history(context.services, first))
     updated = [*noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
@@ -388,7 +392,13 @@ def _every(request: DeployRequest) -> tuple[str, str] | None:
     return request.every, zone
 
 
-def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
+def refuse_unknown_volumes(request: DeployRequest) -> None:
+    """Refuse a user's request that shares a volume which its owner lacks. A stored one may do that."""
+    if any(sharing_faults(request.workloads, request.app)):
+        _specs(request, [secrets.token_hex(8) for _ in request.workloads], is_new=True)
+
+
+def _specs(request: DeployRequest, ids: list[str], *, is_new: bool = False) -> list[WorkloadSpec]:
     """Return the workloads of a request; a refusal names every fault."""
     specs: list[WorkloadSpec] = []
     faults: list[str] = []
@@ -404,7 +414,8 @@ def _specs(request: DeployRequest, ids: list[str]) -> list[WorkloadSpec]:
         except SwarmletError as refusal:
             faults.append(f"{workload.name}: {refusal.fields.get('detail', refusal.what)}")
     if not faults:
-        faults = [f"{fault.workload}: {fault.detail}" for fault in sharing_faults(specs, request.app)]
+        sharing = sharing_faults(specs, request.app, are_stored=not is_new)
+        faults = [f"{fault.workload}: {fault.detail}" for fault in sharing]
         faults += [f"{name}: {detail}" for name, _, detail in disagreements(specs) if request.app]
     if faults:
         raise invalid_request("; ".join(dict.fromkeys(faults)), "fix that and deploy again")

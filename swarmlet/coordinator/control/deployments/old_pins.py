@@ -35,7 +35,8 @@ def refuse(cluster: ClusterState, diffs: Iterable[Difference]) -> None:
                 f"{spec.own_name} is pinned to {pin.value}, which does not have the current copy of its"
                 f" volume {volume}; the data is on {home} now",
                 f"replace {pin.value} with {home} in the constraints of {spec.own_name} in the file, and"
-                " deploy it again",
+                f" deploy it again; to move it back, deploy it without that constraint, and run  stratoswarm"
+                f" migrate {spec.app or spec.name} --to {pin.value}",
             )
 
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.control.deployments.backup_schedules import unified
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.model.apps import newest
@@ -28,4 +29,4 @@ def stored_request(
     """Return the request for the workloads with these own names; the other ``rows`` stay as they are."""
     specs = [replace(cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted)) for row in rows]
     idle = tuple(row.spec.own_name for row in rows if row.spec.own_name not in names or row.is_scaled_to_zero)
-    return replace(deployment_of(specs), idle=idle or UNSET)
+    return unified(replace(deployment_of(specs), idle=idle or UNSET), rows)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments import backup_schedules, deploy
 from swarmlet.coordinator.control.deployments.stored_requests import deployed
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.restore_plans import current_workload
@@ -24,8 +24,10 @@ from swarmlet.model.workload_requests import SubmitRequest
 
 async def checked(context: Context, request: DeployRequest) -> tuple[DeployRequest, list[WorkloadSpec]]:
     """Return the request of a backup with the settings that its app has now, and its workloads."""
-    now = {name: row.spec for name, row in deployed(context.services.cluster, request).items()}
+    rows = deployed(context.services.cluster, request)
+    now = {name: row.spec for name, row in rows.items()}
     request = replace(request, workloads=tuple(_with_schedule(one, now) for one in request.workloads))
+    request = backup_schedules.unified(request, rows.values())
     whole = replace(
         request,
         workloads=tuple(with_current_domains(one, now.get(one.name, one)) for one in request.workloads),

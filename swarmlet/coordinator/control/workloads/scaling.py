@@ -272,9 +272,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     refusal = refuse(demand_of(row.spec), target, facts, cluster.usage(target.node_uid))
     if refusal is not None:
         is_pinned = unmet(demand_of(row.spec).constraints, target) is not None
-        hint = (
-            "change the workload's constraints and deploy it again, or " * is_pinned + "choose another node"
-        )
+        hint = "remove that constraint and deploy again, or " * is_pinned + "choose another node"
         raise invalid_request(f"{target.name} cannot run {row.spec.name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:

@@ -1,0 +1,47 @@
+"""Keeps one backup schedule for an app, although each version of each workload stores its own copy. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.store.work_commands import Adjust
+from swarmlet.model.deployment_view import Change
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.workload import WorkloadFields, ends_by_itself, with_schedule_of
+
+
+def adjustments(request: DeployRequest, diffs: Iterable[Difference]) -> Iterator[Adjust]:
+    """Yield a deployment's schedule for the workloads that it leaves out, and the versions that it replaces.
+
+    Otherwise those workloads would keep the old schedule, and a rollback would bring it back.
+    """
+    named = {one.name: one for one in request.workloads}
+    scheduled = next(filter(_has_schedule, request.workloads), None)
+    for change, _, row, _ in diffs:
+        if row is None or row.stopping or change not in {Change.UPDATE, Change.UNCHANGED, Change.GONE}:
+            continue
+        source = named.get(row.spec.own_name) or (scheduled if _has_schedule(row.spec) else None)
+        if source and (spec := with_schedule_of(row.spec, source)) != row.spec:
+            yield Adjust(row.workload_id, row.version, replace(spec, replicas=row.wanted), lasting=True)
+
+
+def unified(request: DeployRequest, rows: Iterable[WorkloadRecord]) -> DeployRequest:
+    """Return a request made of stored workloads with one schedule, preferably that of a running service.
+
+    A stopped workload or an earlier run of a task may have an older schedule, and so may a backup.
+    """
+    running = {row.spec.own_name for row in rows if not row.stopping}
+    scheduled = filter(_has_schedule, request.workloads)
+    current = min(scheduled, key=lambda one: (ends_by_itself(one), one.name not in running), default=None)
+    workloads = (
+        with_schedule_of(one, current) if current and _has_schedule(one) else one for one in request.workloads
+    )
+    return replace(request, workloads=tuple(workloads))
+
+
+def _has_schedule(workload: WorkloadFields) -> bool:
+    return bool(workload.backup and workload.backup.schedule)
