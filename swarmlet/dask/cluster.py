@@ -25,7 +25,7 @@ from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program
 from swarmlet.dask.dashboard import Dashboard
 from swarmlet.dask.failures import Trouble, firewall_hint, not_started
-from swarmlet.dask.request import worker_request
+from swarmlet.dask.request import layout_of, worker_request
 from swarmlet.dask.workloads import DaskWorkload, DaskWorkloads
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.address import parse_address
@@ -87,7 +87,9 @@ class SwarmCluster(Cluster):
         )
         hosts = [*dict.fromkeys(parse_address(text).host for text in self._api.cluster.get().endpoints)]
         limit = (request.resources.memory_mb or 0) * 10**6
-        self._settings = node_program.Settings(hosts, threads=threads, memory=limit, dashboard=dashboard)
+        self._settings = node_program.Settings(
+            hosts, threads=threads, memory=limit, dashboard=dashboard, layout=layout_of(fields.get("files"))
+        )
         self._workloads = DaskWorkloads(self._api, request, self._settings, ports)
         self._ports = ports
         self._room = max(1, sum(group.room for group in nodes) // threads)

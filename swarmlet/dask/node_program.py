@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import json
 import os
 import socket
@@ -29,6 +30,9 @@ CERTIFICATE: Final = "TLS_CERTIFICATE_OF_DASK"
 KEY: Final = "TLS_KEY_OF_DASK"
 #: The operation of the scheduler that turns a connection into one to its dashboard.
 DASHBOARD: Final = "swarmlet_dashboard"
+#: The name on nodes of ``client/functions/worker/project.py``, and the arguments of its ``arrange``.
+PROJECT: Final = "_swarmlet_project"
+Layout = tuple[dict[str, str], str, list[str]]
 #: Exit codes, which the client explains.
 UNREACHABLE: Final = 68
 OUT_OF_MEMORY: Final = 71
@@ -52,6 +56,7 @@ class Settings(NamedTuple):
         threads: The threads of the worker.
         memory: The memory limit of the worker, in bytes.
         dashboard: Whether the scheduler serves the dashboard.
+        layout: Where the sent files are in the client's project.
     """
 
     hosts: Sequence[str]
@@ -61,6 +66,7 @@ class Settings(NamedTuple):
     threads: int = 1
     memory: int = 0
     dashboard: bool = False
+    layout: Layout | None = None
 
 
 def address_of(host: str, port: int) -> str:
@@ -254,6 +260,11 @@ def _exit(code: int, message: str) -> NoReturn:
 async def _main(settings: Settings) -> None:
     security = security_of(os.environ.pop(CERTIFICATE), os.environ.pop(KEY))
     dask.config.update_defaults({"distributed": {"scheduler": {"no-workers-timeout": "10 minutes"}}})
+    project = importlib.import_module(PROJECT)
+    project.watch_searches(distributed.warn)
+    if settings.layout:
+        project.arrange(*settings.layout)
+        os.chdir(f"{project.TREE}/{settings.layout[1]}")
     _use_reachable_host(settings)
     await (_run_worker if settings.name else _run_scheduler)(
         settings,

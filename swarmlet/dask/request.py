@@ -20,6 +20,8 @@ from swarmlet.client.environment.preparation import (
     prepare,
     python_request,
 )
+from swarmlet.client.functions.places import places_of
+from swarmlet.client.functions.worker import project
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import from_bytes
 from swarmlet.dask import node_program
@@ -101,6 +103,12 @@ def worker_request(
     return prepare(api, request, _environment(requirements, reporter, bokeh=bokeh), reporter)
 
 
+def layout_of(files: object) -> node_program.Layout | None:
+    """Return where the ``files`` and the program's modules are in its project; ``None`` without files."""
+    places = places_of(files, needs_layout=True)
+    return (dict(places.links()), places.start, places.import_folders()) if places.start else None
+
+
 def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, bokeh: bool) -> Environment:
     """Return the program's environment, with Dask and the program for nodes."""
     modules = {name for name in _used_modules() if name.partition(".")[0] != "swarmlet"}
@@ -110,8 +118,9 @@ def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, boke
     of_dask = installed.pinned(installed.providers([*always, *(["bokeh"] if bokeh else [])]))
     further = (line for line in of_dask if installed.name_of(line) not in named)
     program = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM)
+    layout = from_bytes(Path(project.__file__).read_bytes(), f"{node_program.PROJECT}.py")
     return own._replace(
-        requirements=(*own.requirements, *further), files=(*own.files, program), imported=frozenset()
+        requirements=(*own.requirements, *further), files=(*own.files, program, layout), imported=frozenset()
     )
 
 

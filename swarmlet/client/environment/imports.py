@@ -143,6 +143,12 @@ def loaded_own() -> list[str]:
     return [name for name in outside if name.partition(".")[0] not in {_CLIENT, *sys.stdlib_module_names}]
 
 
+def own_paths() -> list[Path]:
+    """Return the files and folders of the top-level ones among :func:`loaded_own`."""
+    tops = {name.partition(".")[0] for name in loaded_own()} - {"__main__"}
+    return [Path(os.path.normpath(path)) for top in sorted(tops) for path in _on_path(top)[:1]]
+
+
 class Loaded:
     """The modules that the program has imported, to notice a reload and a change of its packages."""
 

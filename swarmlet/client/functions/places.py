@@ -12,6 +12,7 @@ from pathlib import Path, PurePath
 from types import FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 
+from swarmlet.client.environment import imports
 from swarmlet.client.environment.preparation import main_file
 
 #: How much of a value is searched for paths: the items of one collection, and the parts in all.
@@ -27,17 +28,23 @@ class Places(NamedTuple):
         folders: The folders that the worker's directory stands for.
         listed: The files and folders that are sent.
         project: The folder of the project, whose other files the user may expect on the nodes too.
-        start: Where the current directory is below the folder, if the program uses files outside it.
+        start: Where the current directory is below the folder, if workers need the project's layout.
+        modules: The program's own modules and packages in that layout, which may find files by ``__file__``.
     """
 
     folders: tuple[Path, ...] = ()
     listed: tuple[Path, ...] = ()
     project: Path | None = None
     start: str = ""
+    modules: tuple[Path, ...] = ()
+
+    def import_folders(self) -> list[str]:
+        """Return the folders of the modules, below the folder."""
+        return sorted({path.parent.relative_to(self.folders[0]).as_posix() for path in self.modules})
 
     def links(self) -> Iterator[tuple[str, str]]:
         """Yield the paths that listed files have here, each with the name that it gets on the nodes."""
-        for path in self.listed:
+        for path in (*self.listed, *self.modules):
             unneeded = () if self.start else (path, path.parent)
             below = (one for one in self.folders if path.is_relative_to(one) and one not in unneeded)
             yield from ((path.relative_to(folder).as_posix(), path.name) for folder in below)
@@ -104,9 +111,9 @@ def parts_of(value: Any) -> list[object]:
     return []
 
 
-def places_of(files: object) -> Places:
+def places_of(files: object, *, needs_layout: bool = False) -> Places:
     """Return the places for the argument ``files``; one that names its own targets lists nothing."""
-    script, here = main_file(), Path.cwd()
+    script, here = script_path(), Path.cwd()
     folders = (here,) if script is None or script.is_relative_to(here) else (here, script.parent)
     if isinstance(files, Mapping):
         return Places(folders)
@@ -116,11 +123,23 @@ def places_of(files: object) -> Places:
     listed = tuple(map(_absolute, paths))
     projects = (one for one in (here, *here.parents) if os.path.exists(one / "pyproject.toml"))  # noqa: PTH110
     project = next(projects, here)
-    if any(".." in path.parts or not any(map(path.absolute().is_relative_to, folders)) for path in paths):
-        with contextlib.suppress(ValueError):  # on Windows, they may be on different drives
-            top = Path(os.path.commonpath([project, *folders, *(path.parent for path in listed)]))
-            return Places((top,), listed, project, here.relative_to(top).as_posix())
+    with contextlib.suppress(ValueError):  # on Windows, paths may be on different drives
+        top = Path(os.path.commonpath([project, *folders, *(path.parent for path in listed)]))
+        modules = (
+            tuple(one for one in imports.own_paths() if one.parent.is_relative_to(top)) if listed else ()
+        )
+        is_flat = all(one.parent in folders for one in modules) and all(
+            ".." not in path.parts and any(map(path.absolute().is_relative_to, folders)) for path in paths
+        )
+        if listed and (needs_layout or not is_flat):
+            return Places((top,), listed, project, here.relative_to(top).as_posix(), modules)
     return Places(folders, listed, project)
+
+
+def script_path() -> Path | None:
+    """Return the user's script without ``..`` in its path."""
+    script = main_file()
+    return script and _absolute(script)
 
 
 def _absolute(path: PurePath) -> Path:

@@ -8,10 +8,9 @@ import os
 import sys
 from pathlib import Path
 
-from swarmlet.client.environment.preparation import main_file
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickler import Notes
-from swarmlet.client.functions.places import Places
+from swarmlet.client.functions.places import Places, script_path
 from swarmlet.client.functions.worker.surroundings import Surroundings
 
 _NUMBERS = itertools.count()
@@ -42,7 +41,7 @@ class Session:
 
 
 def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
-    script = main_file()
+    script = script_path()
     handlers, known = logging.root.handlers, [*logging.root.manager.loggerDict.items()]
     levels = {name: one.level for name, one in known if isinstance(one, logging.Logger) and one.level}
     return Surroundings(
@@ -51,6 +50,7 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         links=dict(places.links()),
         folder=str(places.folders[-1]) if places.listed else "",
         start=places.start,
+        import_folders=places.import_folders(),
         times=dict(places.times()),
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",

@@ -18,6 +18,7 @@ from swarmlet.client.environment import installed
 from tests.integration.harness import World, eventually, free_port
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
+from tests.integration.python.test_like_here import WITH_A_PACKAGE, write
 
 pytestmark = [
     pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="nodes would get a standalone Python"),
@@ -162,3 +163,28 @@ def test_the_modules_of_warning_filters_come_along_and_a_missing_module_is_named
         pack_installed(installed.name_of(line), tmp_path)
     worked, warning = run(LATE_MODULES)
     assert (worked, "the nodes do not have the module late" in warning) == ("True", True)
+
+
+FROM_A_NOTEBOOK = """
+import glob, os, sys, warnings
+from swarmlet.dask import SwarmCluster
+sys.path.append(os.path.abspath("src"))
+import climate
+
+os.chdir("notebooks")
+client = SwarmCluster(1, memory="300m", dashboard=False, files=["../data"]).get_client()
+print(client.submit(lambda: (climate.tables(), glob.glob("../data/*"), glob.glob("data/*"))).result())
+with warnings.catch_warnings(record=True) as seen:
+    client.submit(lambda: glob.glob("../other/*")).result()
+    client.submit(int).result()
+print(*(one.message for one in seen))
+"""
+
+
+def test_tasks_find_files_where_the_project_has_them(run: Run, tmp_path: Path) -> None:
+    write(tmp_path, WITH_A_PACKAGE | {"notebooks/empty": ""})
+    for line in installed.pinned(["distributed"]):
+        pack_installed(installed.name_of(line), tmp_path)
+    found, warning = run(FROM_A_NOTEBOOK)
+    assert found == "(['t.csv'], ['../data/t.csv'], ['data/t.csv'])"
+    assert "../other does not exist on the node" in warning

@@ -363,6 +363,26 @@ def test_a_path_of_the_project_that_is_not_sent_gets_a_warning(tmp_path: Path, p
     assert "which does not exist on the nodes: list" in run(tmp_path / "notebooks", "nodes").stderr
 
 
+WITH_A_PACKAGE = {
+    "src/climate/__init__.py": "import pathlib\nDATA = pathlib.Path(__file__).resolve().parents[2] / 'data'\n"
+    "def tables(_=0):\n    return [path.name for path in DATA.glob('*.csv')]",
+    "data/t.csv": "1",
+}
+
+
+def test_a_package_finds_the_files_beside_it_and_a_search_for_others_gets_a_warning(tmp_path: Path) -> None:
+    main = "import glob, os, sys\nsys.path.append('src')\nimport climate\nfrom ways import mapped\n"
+    write(tmp_path, WITH_A_PACKAGE | {"main.py": main + "print(mapped(climate.tables, [0], files=['data']))"})
+    assert same_output(tmp_path) == "[['t.csv']]\n"
+    searches = "lambda _: (climate.tables(), glob.glob('a/*/b'), [*os.walk('c')], glob.glob('*.none'))"
+    write(tmp_path, {"main.py": f"{main}mapped({searches}, [0])"})
+    assert re.findall(r"(\w+) does not exist on the node:", run(tmp_path, "nodes").stderr) == [
+        "data",
+        "a",
+        "c",
+    ]
+
+
 BY_NAME = """
 import datetime, importlib.util, own, time
 from ways import WAY, mapped

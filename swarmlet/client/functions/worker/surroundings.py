@@ -11,12 +11,10 @@ from collections.abc import Mapping
 from importlib.machinery import ModuleSpec
 from typing import TypedDict
 
-from . import definitions
+from . import definitions, project
 
 #: Whether the user has chosen a time zone for the workers, with ``env``.
 _HAS_ZONE = "TZ" in os.environ
-#: Stands for the client's folder if that is above the client's current directory, so that ``../data`` works.
-_TREE = ".project"
 
 
 class Surroundings(TypedDict):
@@ -27,7 +25,8 @@ class Surroundings(TypedDict):
         script: The path of the script in the worker's directory, though it is not there.
         links: The further paths of files in that directory, each with the file's own.
         folder: The folder of the client that the directory stands for, if it has any of its files.
-        start: The client's current directory below that folder, if it sends files from outside it.
+        start: The client's current directory below that folder, if the files need the project's layout.
+        import_folders: The folders in that layout from which its modules are imported.
         times: The times of modification of those files, in ns; uploads do not keep them.
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
@@ -41,6 +40,7 @@ class Surroundings(TypedDict):
     links: dict[str, str]
     folder: str
     start: str
+    import_folders: list[str]
     times: dict[str, int]
     arguments: list[str]
     log_format: str
@@ -54,9 +54,10 @@ def take(given: Surroundings) -> None:
     for path, modified in given["times"].items():
         with contextlib.suppress(OSError):  # the upload has left it out
             os.utime(path, ns=(modified, modified))
+    project.watch_searches(lambda text: sys.stderr.write(f"warning: {text}\n"))
     if given["start"]:
-        _arrange(given["links"], given["start"])
-        os.chdir(_TREE)
+        project.arrange(given["links"], given["start"], given["import_folders"])
+        os.chdir(project.TREE)
     links = {} if given["start"] else given["links"]
     main = vars(sys.modules[definitions.MAIN])
     for name in [name for name in main if not name.startswith("__")]:
@@ -98,23 +99,6 @@ def use_zone(given: Surroundings) -> None:
 
 def _is_module(name: str) -> bool:
     return name.endswith(".py") or os.path.exists(f"{name}/__init__.py")  # noqa: PTH110 - pathlib is slow to import
-
-
-def _arrange(places: Mapping[str, str], start: str) -> None:
-    """Move the sent files into a tree like the client's; ``start`` in it gets a link to each by its name."""
-    from pathlib import Path  # noqa: PLC0415 - slow to import
-
-    home = Path.cwd()
-    for path, name in sorted(places.items()):
-        sent, place = home / name, home / _TREE / path
-        if sent.exists() and not place.exists():
-            place.parent.mkdir(parents=True, exist_ok=True)
-            sent.symlink_to(sent.rename(place))
-    (home / _TREE / start).mkdir(parents=True, exist_ok=True)
-    for entry in home.iterdir():
-        if entry.name != _TREE:
-            with contextlib.suppress(FileExistsError):
-                (home / _TREE / start / entry.name).symlink_to(entry)
 
 
 def _link(links: Mapping[str, str], script: str) -> None:
