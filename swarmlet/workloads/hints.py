@@ -65,13 +65,15 @@ def why_closed(
 
     Args:
         command: The program, its arguments and other words that may name paths for it.
-        readable: The paths that it may read, without links.
+        readable: The paths that it may read.
         directory: The workload's own directory.
         own_user: Whether it runs as a user of its own, who cannot open most homes.
         places: Shared directories, such as ``/tmp``, of which the workload has private copies.
     """
+    # Under systemd the data directory is a link.
+    readable = {*readable, *map(os.path.realpath, readable)}
     for path in programs.paths_in(command):
-        if programs.is_within(path, (directory, "/dev")) or _is_made_in(path, places):
+        if programs.is_within(path, (directory, os.path.realpath(directory), "/dev")) or _is_made_in(path, places):
             continue
         around = path if path in _TEMPORARY else os.path.dirname(path)
         if around in _TEMPORARY and _is_made_in(path, _TEMPORARY):
@@ -147,7 +149,7 @@ def why_variable_closed(
 ) -> str:
     """Return which variable names a closed path, as :func:`why_closed`. Its value may be a secret."""
     for name, value in env.items():
-        if why_closed(("", value), readable, directory, own_user=own_user, places=places):
+        if "/" in value and why_closed(("", value), readable, directory, own_user=own_user, places=places):
             return f"workloads cannot read the path in ${_show(name)}; add it to SWARM_READABLE_DIRS"
     return ""
 

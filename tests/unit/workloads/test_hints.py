@@ -173,3 +173,10 @@ def test_a_program_whose_loader_is_missing_is_told_from_one_that_is_missing(plac
 def test_a_program_that_is_not_there_needs_no_further_word(place: Path) -> None:
     assert not_started(f"{place}/none", missing=True) == ""
     assert not_started("none", os.defpath, missing=True) == ""
+
+
+def test_packages_in_a_data_directory_that_is_a_link_are_not_blamed(place: Path) -> None:
+    make(place, "private/packages/start")
+    (place / "data").symlink_to("private")
+    env, readable = {"PYTHONPATH": f"{place}/data/packages/start"}, [f"{place}/data/packages"]
+    assert why_variable_closed(env, readable, f"{place}/data/work", own_user=False) == ""

@@ -60,8 +60,8 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     legends.explain(render, [*words, "points"] if item.placement and is_wide else words)
     if not is_wide and any(decision.scores for decision in item.placement):
         render.say(
-            f"to see why these nodes were chosen:  stratoswarm why {item.name};  for each node's score, "
-            "add  -o wide"
+            f"to see why these nodes were chosen:  stratoswarm why {item.name};  for each node's score: "
+            f" stratoswarm inspect {item.name} -o wide"
         )
     return Exit.DONE
 

@@ -19,7 +19,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.deploy import programs
 from swarmlet.client.shells import unreplaced
 from swarmlet.errors import Exit, SwarmletError, usage_error
-from swarmlet.model.spec import LogsPolicy
+from swarmlet.model.spec import LogsPolicy, Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
@@ -27,6 +27,7 @@ from swarmlet.tokens.durations import length_of_time
 
 #: Only kept output is whole, however fast a workload writes and however slowly the user's pipe reads.
 _WHILE_ATTACHED = LogsPolicy(keep_s=600)
+_DAEMONS_REPEAT = "with --global, the command starts again whenever it exits, until you stop the workload"
 #: Seconds for the output of a workload that was stopped to arrive.
 _LAST_WORDS_S = 10.0
 _NO_INPUT = (
@@ -88,6 +89,8 @@ def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, rend
     request = _with_files(args, api, build_request(args, args.rest, render.warn), render)
     if literal := unreplaced(request.command, request.env):
         render.warn(literal)
+    if (args.attach or args.wait) and request.mode is Mode.DAEMON:
+        render.warn(_DAEMONS_REPEAT)
     if args.attach and inputs.has_waiting_data():
         render.warn(_NO_INPUT)
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
