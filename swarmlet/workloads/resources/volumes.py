@@ -30,6 +30,7 @@ from swarmlet.model.volumes import Kept, Key, Verified, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.persistence.eviction import used_below
+from swarmlet.workloads.persistence.unfinished_copies import spare_volumes
 from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
 from swarmlet.workloads.resources.grants import Grant, HostPath
 from swarmlet.workloads.resources.single_files import FileState, User, warning_of
@@ -433,7 +434,10 @@ class Volumes:
     async def _look_in_engine(self, key: Key, about: About) -> None:
         """Take over an expected volume from the engine: a cluster may be restored on its old machine."""
         with contextlib.suppress(SwarmletError):  # it stays lost, and is looked for again
-            if (name := await self._engine.find(key)) and self._known.get(key) is about:
+            name = await self._engine.find(key)
+            # The copy that a restore is writing has the same labels.
+            is_whole = name and name not in await asyncio.to_thread(spare_volumes, str(self._root.parents[1]))
+            if is_whole and self._known.get(key) is about:
                 await asyncio.to_thread(self.replace, key, Stored(name, Path(), held=False), about.used_ms)
 
     async def inherit(self, volumes: Iterable[Kept], node_uids: Collection[str]) -> None:
@@ -459,6 +463,10 @@ class Volumes:
         if about is None or key in self._lost or (about.empty and not about.read):
             return None
         return Stored(about.engine, self._place(key) / _DATA, about.held)
+
+    def engine_name(self, key: Key) -> str:
+        """Return the engine's name of a volume, even of a lost one: a copy of that name would pass for it."""
+        return self._known.get(key, _NEW).engine
 
     def deployed(self, key: Key) -> bytes:
         """Return the note of a volume that follows a folder, if it has one. Blocks on the disk."""

@@ -92,8 +92,7 @@ class Installer:
                 items = partial(_items, source, tree, notes[key], is_last=index == last)
                 copies[key] = Stored("", Path(f"{source.path}.{index}"), tree.held)
                 if tree.in_engine:
-                    current = self._volumes.stored(key)
-                    in_engine[key] = Incoming(current.engine if current else "", items)
+                    in_engine[key] = Incoming(self._volumes.engine_name(key), items)
                     continue
                 directory = str(copies[key].directory)
                 await asyncio.to_thread(_native.remove_tree, directory)
@@ -126,7 +125,9 @@ class Installer:
         self, copies: Mapping[Key, Stored], notes: Mapping[Key, bytearray], target: InstallTarget
     ) -> None:
         earlier = {
-            key: stored.engine for key in copies if (stored := self._volumes.stored(key)) and stored.engine
+            key: stored.engine
+            for key in copies
+            if (stored := self._volumes.stored(key)) and stored.engine not in {"", copies[key].engine}
         }
         for key, copy in copies.items():
             note = restored_note(bytes(notes[key]), await asyncio.to_thread(self._volumes.deployed, key))

@@ -15,6 +15,7 @@ from swarmlet.model.spec import File, Mode, Volume
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Kind, Resources
 from swarmlet.workloads.driver_protocol import Job, NotYetError
+from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.persistence.volume_notes import Notes
 from swarmlet.workloads.resources.volumes import Volumes
 from tests.unit.workloads.samples import assignment
@@ -308,6 +309,7 @@ async def test_a_volume_that_the_engine_has_pruned_is_lost(tmp_path) -> None:
     engine.there.clear()
     await here.measure()
     assert [(one.lost, one.size) for one in here.kept()] == [(True, 1000)]
+    assert here.engine_name(("w", 0, "data")) == "w-0-data", "a restore must not write under this name"
     with pytest.raises(NotYetError):
         await here.grant(container)
     assert not engine.there
@@ -322,5 +324,9 @@ async def test_a_volume_that_a_restored_node_expects_is_lost_unless_its_engine_h
         await here.grant(job(kind=kind))
     assert (here.kept(), engine.there) == ((Kept("w", 0, "data", 5, 0, 7, lost=True),), set())
     engine.there.add("w-0-data")
+    unfinished_copies.note_spare(str(tmp_path), "w-0-data")  # a restore is writing it
+    await here.check(engine=False)
+    assert [one.lost for one in here.kept()] == [True]
+    unfinished_copies.forget_spare(str(tmp_path), "w-0-data")
     await here.check(engine=False)
     assert [(one.lost, one.backed_up_ms) for one in here.kept()] == [(not kind.needs_engine, 7)]
