@@ -63,7 +63,8 @@ def with_restart(cluster: ClusterState, observation: Observation) -> Observation
     record = cluster.assignments.get(observation.assignment_id)
     if record is None or record.restarts or observation.restarts:
         return observation
-    is_anew = (record.state, observation.state) == (AssignmentState.RUNNING, AssignmentState.PREPARING)
+    is_waiting = observation.state in {AssignmentState.ASSIGNED, AssignmentState.PREPARING}
+    is_anew = is_waiting and record.state is AssignmentState.RUNNING
     # An agent that has restarted may first repeat an older state from its journal.
     is_later = observation.since_ms > record.state_since_ms
     return replace(observation, restarts=1) if is_anew and is_later else observation

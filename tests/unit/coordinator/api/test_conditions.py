@@ -149,16 +149,17 @@ async def test_a_replica_that_a_new_agent_finds_again_keeps_its_age(tmp_path, la
         assert (await client.ask("GET", "/v1/workloads/web"))[1]["since_ms"] == since_ms
 
 
-@pytest.mark.parametrize(("later_ms", "state"), [(1, State.PREPARING), (-1, State.RUNNING)])
+@pytest.mark.parametrize("later_ms", [1, -1])
+@pytest.mark.parametrize("state", [State.ASSIGNED, State.PREPARING])
 async def test_a_replica_runs_no_more_if_its_node_begins_it_anew(tmp_path, later_ms, state) -> None:
     async with cluster(tmp_path) as client:
         parts, (key,) = client.parts, await started(client, WEB)
         record = parts.cluster.assignments[key]
-        seen = Observation(key, record.epoch, 10**12, State.PREPARING, record.state_since_ms + later_ms)
+        seen = Observation(key, record.epoch, 10**12, state, record.state_since_ms + later_ms)
         await parts.apply(
             ReportObserved, node_uid=record.node_uid, observations=(with_restart(parts.cluster, seen),)
         )
-        assert parts.cluster.assignments[key].state is state
+        assert parts.cluster.assignments[key].state is (state if later_ms > 0 else State.RUNNING)
 
 
 async def test_a_service_that_turns_unhealthy_is_down_at_once(tmp_path, later) -> None:
