@@ -12,6 +12,8 @@ CONTENT: Final = "content"
 COORDINATOR: Final = "the coordinator"
 #: The source of the trees of a restore or a move.
 VOLUMES: Final = "volumes"
+#: In the tree of a daemon's volume, this and the name of its node stand for the number of the replica.
+ON_NODE: Final = "on-"
 #: The name of the backups that have the cluster's own backup as their only file; its tree, and that file.
 CLUSTER, CLUSTER_TREE, CLUSTER_FILE = "swarmlet-cluster", "cluster", "cluster.tar"
 #: The ending of the file that protects the backup of the same name.

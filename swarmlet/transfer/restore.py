@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model import oci
+from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.backups import RestoreOptions, RestorePlan, RestoreRequest
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.in_place import why_not_copied
@@ -97,6 +98,11 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
             f"the backup of {names} is not restored:"
             " those volumes start empty, unless a node still has their data"
         )
+    if choice.spared:
+        target.warn(
+            f"{few(choice.spared, 5)} is not restored on nodes other than {options.to}; to restore a daemon's"
+            " volumes on all nodes, omit  --to"
+        )
     on_nodes = _announce(target, plan, choice, sizes, "would restore" if options.dry_run else "restoring")
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
@@ -154,7 +160,7 @@ def _announce(
             on_nodes[node][tree] = name
             target.say(f"{verb} {short_name(name)} ({amount(sizes[tree])}) to {node}")
         else:
-            missing = name.split("/")[2].removeprefix("on-")
+            missing = name.split("/")[2].removeprefix(ON_NODE)
             target.warn(f"{short_name(name)} is skipped: this cluster has no node {missing}")
     for note in plan.notes:
         target.say(note)

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from swarmlet.errors import usage_error
+from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions, RestoreRequest
 from swarmlet.model.names import few, is_node_name, to_node_name
 from swarmlet.model.redeploy_request import as_copy, image_of_copy
@@ -29,12 +30,14 @@ class Choice(NamedTuple):
         trees: The name in that request of each chosen tree of the backup.
         images: The digest of each pushed image, by the name that it gets.
         is_copy: Whether the application gets another name.
+        spared: The volumes of daemons that are not restored on other nodes than the requested one.
     """
 
     request: RestoreRequest
     trees: dict[str, str]
     images: dict[str, str]
     is_copy: bool
+    spared: tuple[str, ...] = ()
 
 
 def check_options(options: RestoreOptions) -> None:
@@ -56,6 +59,8 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
     """
     volumes, deployment, images, identities = described
     chosen = _chosen([tree.name for tree in volumes], options.only, manifest.name)
+    spared = _of_other_nodes(chosen, options)
+    chosen -= spared
     name = "" if options.name in {None, manifest.name} else options.name or ""
     if name:
         own = {image: image_of_copy(image, name) for image in images}
@@ -71,7 +76,24 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
         identities={only_workload or one: identity for one, identity in identities.items()} or UNSET,
         made_ms=UNSET if name else manifest.made_ms,
     )
-    return Choice(request, trees, images, bool(name))
+    return Choice(request, trees, images, bool(name), tuple(sorted({*map(short_name, spared)})))
+
+
+def _of_other_nodes(chosen: set[str], options: RestoreOptions) -> set[str]:
+    """Return the volumes of daemons that a restore to one node leaves alone: each node has its own."""
+    if not options.to or not (options.replace or options.only):
+        return set()
+    places = {tree: tree.split("/")[2] for tree in chosen}
+    others = {
+        tree for tree, place in places.items() if place.startswith(ON_NODE) and place != ON_NODE + options.to
+    }
+    if others and others == chosen:
+        nodes = few(sorted({places[tree].removeprefix(ON_NODE) for tree in others}), 5)
+        raise usage_error(
+            f"a daemon's volumes are restored only on their own nodes, and these are from {nodes}",
+            "specify one of those nodes with  --to",
+        )
+    return others
 
 
 def _chosen(trees: Sequence[str], only: Sequence[str], application: str) -> set[str]:

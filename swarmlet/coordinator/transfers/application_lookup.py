@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_earlier_run, is_over, oldest_first
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.link.stream_targets import Owner
+from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import WorkloadSpec, pinned_image
-
-#: Precedes the name of a node in the tree of a workload that runs on every node.
-ON: Final = "on-"
 
 
 class Application(NamedTuple):
@@ -91,7 +89,7 @@ def _owners(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[tuple[s
     spec = workload.spec
     if spec.mode is Mode.DAEMON:
         for node_uid in cluster.homes.last_used(spec.name, 0):
-            yield node_uid, owner_of(spec, 0, ON + cluster.nodes[node_uid].name)
+            yield node_uid, owner_of(spec, 0, ON_NODE + cluster.nodes[node_uid].name)
         return
     for rank, replica in enumerate(workload.numbers):
         if node := node_of(cluster, workload, replica):

@@ -14,12 +14,13 @@ from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.transfers.application_lookup import ON, home_for, owner_of, volumes_on
+from swarmlet.coordinator.transfers.application_lookup import home_for, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.link.stream_targets import Owner
+from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.pins import pin_of, without_pins
@@ -45,7 +46,7 @@ def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Itera
     by_name, found = {spec.own_name: spec for spec in specs}, {}
     for tree in trees:
         _, name, place, _ = (*tree.split("/", 3), "", "", "")[:4]
-        if name not in by_name or not (place.startswith(ON) or (place.isascii() and place.isdecimal())):
+        if name not in by_name or not (place.startswith(ON_NODE) or (place.isascii() and place.isdecimal())):
             raise invalid_request(
                 f"the volume {tree[:80]!r} belongs to no workload", "restore another backup"
             )
@@ -112,7 +113,7 @@ def _name_of(node: NodeRecord | str) -> str:
 
 def _may_be_on(owner: Owner, node: NodeRecord) -> bool:
     place = owner.tree.rpartition("/")[2]
-    return place.isdecimal() or place == ON + node.name
+    return place.isdecimal() or place == ON_NODE + node.name
 
 
 def nodes_for(
@@ -127,7 +128,7 @@ def nodes_for(
     Raises:
         SwarmletError: ``SWL-608``: no node can take a workload; ``SWL-576``: its node cannot be reached.
     """
-    members = {ON + node.name: node for node in cluster.nodes.values() if node.state not in PAST}
+    members = {ON_NODE + node.name: node for node in cluster.nodes.values() if node.state not in PAST}
     chosen: dict[tuple[str, int], NodeRecord] = {}
     nodes: dict[str, NodeRecord] = {}
     for tree, owner in restored.items():
@@ -161,7 +162,7 @@ def refuse_parting(
     keys = {(owner.workload, owner.replica, tree.rpartition("/")[2]) for tree, owner in restored.items()}
     for tree, node in nodes.items():
         owner = restored[tree]
-        if owner.tree.rpartition("/")[2].startswith(ON):
+        if owner.tree.rpartition("/")[2].startswith(ON_NODE):
             continue
         group = group_of(specs, (owner.workload, owner.replica))
         staying = {

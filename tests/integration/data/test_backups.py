@@ -320,3 +320,25 @@ def test_owners_and_rights_in_the_volumes_of_containers_come_back(
     for volume in world.ask("/v1/volumes")["items"]:
         world.stratoswarm_ok("volume", "rm", f"{volume['workload']}/{volume['name']}", "--yes")
     assert not os.listdir(tmp_path / "a/volumes/transfers")  # noqa: PTH208
+
+
+def test_a_restore_to_one_node_leaves_the_other_volumes_of_a_daemon_alone(
+    world: World, tmp_path: Path
+) -> None:
+    cluster(world, "a")
+    world.device("b", token=world.token())
+    world.wait_state("b", "ready")
+    world.stratoswarm_ok("run", "--name", "meter", "--global", "-v", "data:data", "--", "sleep", "999")
+    eventually(lambda: world.workload("meter")["running"] == 2, "both replicas")
+    files = [folder / "newer" for folder in sorted(world.directory.glob("[ab]/volumes/*/meter.*/data"))]
+    backup = world.stratoswarm_ok("backup", "meter", str(tmp_path)).strip()
+    for words, kept in (
+        (("--only", "meter/data", "--to", "a"), [False, True]),
+        (("--to", "b"), [True, False]),
+        (("--only", "meter/on-a/data", "--to", "b"), [True, True]),
+        ((), [False, False]),
+    ):
+        for file in files:
+            file.touch()
+        done = world.stratoswarm("restore", backup, "--replace", *words)
+        assert ([file.exists() for file in files], done.returncode) == (kept, 2 * all(kept)), done.stderr
