@@ -245,6 +245,8 @@ class NodeView(View, frozen=True, kw_only=True):
     behind: str | None = None
     #: The step that lets the node run containers, if it has an engine and may not use it.
     engine_fix: str = ""
+    #: After a change of labels: the workloads that stay on the node, although their constraints exclude it.
+    misplaced: tuple[str, ...] | UnsetType = UNSET
 
 
 class NodeList(View, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, library, words
 from swarmlet.model.membership import RETURNED, Availability, NodeState
+from swarmlet.model.names import few
 from swarmlet.model.profile import UNENFORCED
 from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
 from swarmlet.model.spec import Mode
@@ -356,6 +357,11 @@ def label(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(node.name)
     shown = ", ".join(f"{key}={value}" for key, value in sorted(node.labels.items()))
     render.say(f"{node.name} now has {shown or 'no labels'}")
+    if node.misplaced:
+        render.warn(
+            f"{few(node.misplaced, 5)} will stay on {node.name}, which no longer meets the constraints;"
+            " to change that, run  stratoswarm migrate NAME --to NODE  or  stratoswarm stop NAME"
+        )
     return Exit.DONE
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup, paging, volumes
@@ -15,6 +16,7 @@ from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.feasibility.user_scopes import key_of
 from swarmlet.coordinator.joining.node_replacement import naming
 from swarmlet.coordinator.joining.token_claims import capability
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.apply import node_replacement
 from swarmlet.coordinator.store.commands import (
@@ -33,12 +35,13 @@ from swarmlet.coordinator.views.nodes import (
 from swarmlet.coordinator.views.unused_engines import unused_engine_notes, with_engine_fix
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.brief_views import NodeRow
-from swarmlet.model.constraints import Constraint, explain
+from swarmlet.model.constraints import Constraint, explain, parse_constraint
 from swarmlet.model.low_data import LABEL as LOW_DATA
 from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.names import is_node_name, to_node_name
 from swarmlet.model.records import NodeRecord
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import (
     NodeList,
     NodeView,
@@ -225,7 +228,18 @@ async def label(context: Context, ref: str, labels: dict[str, str | None]) -> No
             at_ms=context.now_ms(), actor=context.actor, key=context.key, node_uid=row.node_uid, labels=labels
         )
     )
-    return show_node(context, context.services.cluster.nodes[row.node_uid])
+    cluster = context.services.cluster
+    node = cluster.nodes[row.node_uid]
+    specs = (
+        cluster.workloads[one.workload_id].spec for one in cluster.live_on(node.node_uid) if not one.stop
+    )
+    misplaced = {
+        shown_name(cluster, spec)
+        for spec in specs
+        if spec.mode is not Mode.DAEMON
+        and any(explain(parse_constraint(one), node) for one in spec.constraints)
+    }
+    return replace(show_node(context, node), misplaced=tuple(sorted(misplaced)) or UNSET)
 
 
 async def set_availability(

@@ -10,6 +10,7 @@ from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.token_claims import NO_ROOT
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.errors import invalid_request
 from swarmlet.model.constraints import explain, parse_constraint
@@ -54,7 +55,8 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
             f"{node.name} is still connected: when the new device joins, the old node is removed and stops"
             " its workloads"
         )
-    if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in known_on(node)}):
+    needed = (volume for volume in known_on(node) if not is_leftover(cluster, node.node_uid, volume.key))
+    if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in needed}):
         way = "to restore a backup afterwards, run  stratoswarm volume restore FILE"
         if node.state is NodeState.READY:
             way = (

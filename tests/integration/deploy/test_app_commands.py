@@ -80,3 +80,16 @@ def test_a_restricted_user_lists_and_rolls_back_only_her_own_apps(world: World) 
     assert as_bo("apps", "-o", "name").stdout == "blog\n"
     assert as_bo("rollback", "blog").stdout.count("version 1") == 2
     assert as_bo("rollback", "git").returncode == 5
+
+
+def test_a_job_on_a_node_that_left_a_scope_is_reported_and_cannot_be_triggered(world: World) -> None:
+    cluster(world, "a")
+    world.stratoswarm_ok("nodes", "label", "a", "team=a")
+    world.stratoswarm_ok("cluster", "api", "on", f"127.0.0.1:{free_port()}")
+    access = world.stratoswarm_ok("users", "token", "bo", "--role", "operator", "--on", "team=a", "--access")
+    as_bo = partial(world.stratoswarm, admin=False, STRATOSWARM_ACCESS=access.strip())
+    assert as_bo("run", "--name", "job", "--schedule", "0 4 * * *", "--", "true").returncode == 0
+    assert "warning" not in world.stratoswarm("nodes", "label", "a", "room=lab").stderr
+    assert "job will stay on a" in world.stratoswarm("nodes", "label", "a", "team=b").stderr
+    refused = as_bo("trigger", "job")
+    assert (refused.returncode, "a node that you may no longer use" in refused.stderr) == (2, True)

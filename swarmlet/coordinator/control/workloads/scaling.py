@@ -29,7 +29,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import ELSEWHERE, HEARD_OF, is_live
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
 from swarmlet.errors import Code, error, invalid_request
@@ -225,6 +225,11 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
         raise invalid_request(detail, f"stratoswarm restart {row.spec.name}")
     record = cluster.latest(row.workload_id).get(0)
     if record is not None and is_live(record):
+        if record.node_uid == ELSEWHERE:
+            detail = f"{row.spec.name} is on a node that you may no longer use"
+            raise invalid_request(
+                detail, f"to move it to one of your nodes:  stratoswarm restart {row.spec.name}"
+            )
         node = cluster.nodes.get(record.node_uid)
         if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
             detail = f"the agent on {node.name} ({node.version}) cannot run a scheduled workload on demand"

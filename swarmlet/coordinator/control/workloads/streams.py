@@ -11,7 +11,7 @@ from swarmlet.coordinator.control.access.name_checks import refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
+from swarmlet.coordinator.state.replicas import ELSEWHERE, HEARD_OF, is_well
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import Carrier
@@ -149,6 +149,8 @@ def running(context: Context, row: WorkloadRecord, number: int | None) -> Assign
     unreachable = ""
     for _, record in sorted(candidates.items()):
         node = cluster.nodes.get(record.node_uid)
+        if record.node_uid == ELSEWHERE:
+            unreachable = unreachable or f"replica {record.replica} is on a node that you may no longer use"
         if record.state is not AssignmentState.RUNNING or record.stop or node is None:
             continue
         if node.state in HEARD_OF:
