@@ -13,12 +13,15 @@ from swarmlet.client import folder_archive
 from swarmlet.client.folder_archive import FolderEntry
 from swarmlet.client.uploads import Local, from_bytes, from_entries, look
 from swarmlet.errors import Code, error
+from swarmlet.model.names import few
 
 #: Bytes of a package above which its largest files are named, and above which it is refused.
 _LARGE, _MOST = 20 * 10**6, 10**9
 _NAMED: Final = 3
 #: Programs for this machine, which nodes may not be able to load.
 _COMPILED: Final = (".so", ".pyd", ".dylib")
+#: Ignored files that no code reads.
+_BY_PRODUCTS: Final = (".pyc", ".log", ".bak", ".orig", "~")
 
 
 def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[str], None]) -> list[Local]:
@@ -60,7 +63,7 @@ def _is_shown(name: str) -> bool:
 
 
 def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
-    files = _files(folder)
+    files = _files(folder, warn)
     if compiled := [file for file in files if file.path.endswith(_COMPILED)]:
         files = [file for file in files if not file.path.endswith(_COMPILED)]
         if folder.name != "swarmlet":  # the client needs no native part
@@ -81,7 +84,7 @@ def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
     return from_entries(folder, sorted([*files, *(FolderEntry(path, 0o40755) for path in parents)]), target)
 
 
-def _files(folder: Path) -> list[FolderEntry]:
+def _files(folder: Path, warn: Callable[[str], None]) -> list[FolderEntry]:
     """Return the files of a package that are neither hidden nor ignored; ignored modules still count."""
     found = []
     for parent, folders, names in os.walk(folder, followlinks=True):
@@ -96,6 +99,9 @@ def _files(folder: Path) -> list[FolderEntry]:
     ignored = _ignored(
         folder, [path for path in data if (real / path).parent.resolve() == (real / path).parent]
     )
+    skipped = sorted(path for path in ignored & relative.keys() if not path.endswith(_BY_PRODUCTS))
+    if skipped and folder.name != "swarmlet":
+        warn(f"{few(skipped, _NAMED)} in {folder} is not sent, because Git ignores it")
     return [
         FolderEntry(path, one.st_mode, one.st_size) for path, one in relative.items() if path not in ignored
     ]

@@ -25,7 +25,7 @@ from weakref import WeakKeyDictionary
 import cloudpickle
 
 from swarmlet.client.environment import plugins
-from swarmlet.client.functions import bytecode, registries
+from swarmlet.client.functions import bytecode, registries, text_lookups
 from swarmlet.client.functions.pieces import Writer
 from swarmlet.client.functions.places import Places, parts_of
 from swarmlet.client.functions.worker import definitions, wire
@@ -216,6 +216,8 @@ class Pickler(_Values):
         }
         if own is _attribute(MAIN, "__dict__"):
             used.pop("__file__", None)  # a worker has its own
+            named = sorted(text_lookups.names_for(function, used.values()) - used.keys())
+            used |= {name: own[name] for name in named if can_send(own[name])}
             if lookups.any_name or (lookups.expressions and "pandas" in sys.modules):
                 used |= self._of_expressions(own, used)
             wanted = {*map(id, registries.subclasses() if lookups.subclasses else ())}

@@ -383,6 +383,28 @@ def test_a_package_finds_the_files_beside_it_and_a_search_for_others_gets_a_warn
     ]
 
 
+#: Looks names up as patsy does: in its caller's globals, then among its own.
+FORMULAS = """
+import sys
+def dmatrix(formula):
+    return eval(formula, {"scale": abs} | sys._getframe(1).f_globals)
+sql = dmatrix
+"""
+WITH_FORMULAS = """
+import duckdb, math, patsy
+from ways import mapped
+TABLE, scale = bytes(2_000_000), lambda x: x / 2
+print(mapped(lambda formula: patsy.dmatrix(formula), ["scale(8)", "math.sqrt(9)"]))
+print(mapped(lambda _: duckdb.sql("len(TABLE)"), [0]))
+"""
+
+
+def test_the_globals_of_a_formula_or_a_query_come_along(tmp_path: Path) -> None:
+    write(tmp_path, {"main.py": WITH_FORMULAS, "patsy.py": FORMULAS, "duckdb.py": FORMULAS})
+    done = run(tmp_path, "nodes")
+    assert done.stdout == "[4.0, 3.0]\n[2000000]\n", done.stderr
+
+
 BY_NAME = """
 import datetime, importlib.util, own, time
 from ways import WAY, mapped

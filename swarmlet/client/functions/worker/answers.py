@@ -59,7 +59,11 @@ def raised(failure: BaseException) -> list[wire.Bytes]:
     kind, frames = type(failure), failure.__traceback__
     while frames is not None and frames.tb_frame.f_globals.get("__package__") == __package__:
         frames = frames.tb_next
-    text = "".join(traceback.format_exception(kind, failure, frames))[-_MOST_TEXT:]
+    try:
+        lines = traceback.format_exception(kind, failure, frames)
+    except Exception:  # noqa: BLE001 - Python's suggestions for a NameError fail on unusual namespaces
+        lines = [*traceback.format_tb(frames), f"{kind.__name__}: {_text_of(failure)}\n"]
+    text = "".join(lines)[-_MOST_TEXT:]
     description = json.dumps([kind.__module__, kind.__qualname__, _text_of(failure), text]).encode()
     pickled: wire.Bytes = b""
     with contextlib.suppress(Exception):  # the client makes do with the description

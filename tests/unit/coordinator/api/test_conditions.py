@@ -241,7 +241,7 @@ async def test_advice_for_work_that_fits_nowhere_names_what_stands_in_its_way(tm
         pinned = {**SERVICE, "name": "db", "constraints": ["name==nas"]}
         await replicas(client, (await deploy(client, pinned))[0])
         _, refusal = await client.ask("POST", "/v1/workloads/db/migrate", {"node": "pi"})
-        assert refusal["error"]["next"].startswith("change the workload's constraints")
+        assert refusal["error"]["next"].startswith("remove that constraint")
         nowhere = {"app": "blog", "dry_run": True, "workloads": [{**pinned, "constraints": ["name==gone"]}]}
         (item,) = (await client.ask("POST", "/v1/deployments", nowhere))[1]["items"]
         assert item["remedy"] == "change the constraints, which no node meets: name==gone"
