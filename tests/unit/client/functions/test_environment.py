@@ -64,7 +64,7 @@ def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: P
     (package,) = own_files.packed({"shop": [tmp_path / "shop"]}, warnings.append)
     with tarfile.open(fileobj=BytesIO(b"".join(package.read()))) as archive:
         assert archive.getnames() == ["__init__.py", "_version.py", "data", "data/a.txt"]
-    assert "fast.so is compiled" in warnings[0]
+    assert ("data/b.csv in" in warnings[0], "fast.so is compiled" in warnings[1]) == (True, True)
 
 
 def test_installed_versions_are_pinned_with_what_they_need_on_linux() -> None:
