@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.token_claims import NO_ROOT
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.lost_volumes import is_of_daemon
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on
@@ -59,9 +60,9 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
     if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in needed}):
         way = "to restore a backup afterwards, run  stratoswarm volume restore FILE"
         if node.state is NodeState.READY:
-            way = (
-                f"to save them first:  stratoswarm volume backup APP  or  stratoswarm nodes drain {node.name}"
-            )
+            way = "to save them first:  stratoswarm volume backup APP"
+            if not any(is_of_daemon(cluster, volume.key) for volume in known_on(node)):  # those never move
+                way += f"  or  stratoswarm nodes drain {node.name}"
         yield (
             f"the node's volumes ({few(volumes, _SHOWN)}) stay on the old device, and the workloads that use"
             f" them will not start; {way}"

@@ -238,11 +238,12 @@ class ServiceDirectory:
         """Yield the targets that have a name for an application, in the order in which they get it."""
         members = self._members[app]
         yield from ((one, name) for one in self._namespaces.get(app, ()) for name in one.names)
-        services = [
-            (row.spec, workload_target(row, _engine_names(row.spec)))
+        newest = {  # a service that failed stays on record beside the one that was deployed in its place
+            row.spec.name: row
             for row in members
             if row.spec.names != () and (serves(row) or (row.spec.together and not row.stopping))
-        ]
+        }
+        services = [(row.spec, workload_target(row, _engine_names(row.spec))) for row in newest.values()]
         # No service address may hide a name of the engine.
         yield from ((target, spec.own_name) for spec, target in services if spec.together)
         yield from ((target, name) for _, target in services for name in target.of_engine)

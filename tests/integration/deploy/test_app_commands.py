@@ -93,3 +93,15 @@ def test_a_job_on_a_node_that_left_a_scope_is_reported_and_cannot_be_triggered(w
     assert "job will stay on a" in world.stratoswarm("nodes", "label", "a", "team=b").stderr
     refused = as_bo("trigger", "job")
     assert (refused.returncode, "a node that you may no longer use" in refused.stderr) == (2, True)
+
+
+def test_a_service_is_reached_by_name_after_its_first_deployment_failed(world: World) -> None:
+    cluster(world, "a")
+    file = world.directory / "shop.json"
+    visit = "until busybox wget -qO- http://$SWARM_SERVICE_WEB/passwd; do sleep 1; done; exec sleep 999"
+    for shell, code in (("no-such-shell", 1), ("sh", 0)):
+        web = {"command": [shell, "-c", "exec busybox httpd -f -p 127.0.0.1:$SWARM_PORT -h /etc"]}
+        workloads = {"web": web | {"port": free_port()}, "visitor": {"command": ["sh", "-c", visit]}}
+        file.write_text(json.dumps({"app": "shop", "workloads": workloads}))
+        assert world.stratoswarm("deploy", str(file)).returncode == code
+    eventually(lambda: "root:" in world.stratoswarm("logs", "visitor").stdout, "an answer from web")
