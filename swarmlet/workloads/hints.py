@@ -72,10 +72,9 @@ def why_closed(
     """
     # Under systemd the data directory is a link.
     readable = {*readable, *map(os.path.realpath, readable)}
+    own = directory, os.path.realpath(directory), "/dev"
     for path in programs.paths_in(command):
-        if programs.is_within(path, (directory, os.path.realpath(directory), "/dev")) or _is_made_in(
-            path, places
-        ):
+        if programs.is_within(path, own) or _is_made_in(path, places):
             continue
         around = path if path in _TEMPORARY else os.path.dirname(path)
         if around in _TEMPORARY and _is_made_in(path, _TEMPORARY):

@@ -123,15 +123,15 @@ def places_of(files: object, *, needs_layout: bool = False) -> Places:
     listed = tuple(map(_absolute, paths))
     projects = (one for one in (here, *here.parents) if os.path.exists(one / "pyproject.toml"))  # noqa: PTH110
     project = next(projects, here)
+    if not listed:
+        return Places(folders, (), project)
     with contextlib.suppress(ValueError):  # on Windows, paths may be on different drives
         top = Path(os.path.commonpath([project, *folders, *(path.parent for path in listed)]))
-        modules = (
-            tuple(one for one in imports.own_paths() if one.parent.is_relative_to(top)) if listed else ()
-        )
+        modules = tuple(one for one in imports.own_paths() if one.parent.is_relative_to(top))
         is_flat = all(one.parent in folders for one in modules) and all(
             ".." not in path.parts and any(map(path.absolute().is_relative_to, folders)) for path in paths
         )
-        if listed and (needs_layout or not is_flat):
+        if needs_layout or not is_flat:
             return Places((top,), listed, project, here.relative_to(top).as_posix(), modules)
     return Places(folders, listed, project)
 

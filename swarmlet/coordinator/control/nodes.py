@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing, Next
 from swarmlet.coordinator.control.paging import RequestedPage
+from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.feasibility.user_scopes import key_of
 from swarmlet.coordinator.joining.node_replacement import naming
 from swarmlet.coordinator.joining.token_claims import capability
@@ -236,8 +237,7 @@ async def label(context: Context, ref: str, labels: dict[str, str | None]) -> No
     misplaced = {
         shown_name(cluster, spec)
         for spec in specs
-        if spec.mode is not Mode.DAEMON
-        and any(explain(parse_constraint(one), node) for one in spec.constraints)
+        if spec.mode is not Mode.DAEMON and unmet(map(parse_constraint, spec.constraints), node)
     }
     return replace(show_node(context, node), misplaced=tuple(sorted(misplaced)) or UNSET)
 
