@@ -83,6 +83,7 @@ class OffsiteView(View, frozen=True, kw_only=True):
         failure: Why the last run has failed, or why the workload waits.
         added: The bytes that the last good copy has added, if its output is still kept.
         checked_ms: When a part of the copies was last read and checked, likewise.
+        warnings: The data of apps that the copies do not include.
     """
 
     on: bool
@@ -95,6 +96,7 @@ class OffsiteView(View, frozen=True, kw_only=True):
     failure: str = ""
     added: int | None = None
     checked_ms: int | None = None
+    warnings: tuple[str, ...] = ()
 
 
 def without_password(repository: str) -> str:

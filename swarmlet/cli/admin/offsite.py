@@ -114,6 +114,8 @@ def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     else:
         render.out(f"{view.node} copies {', '.join(view.folders)} to {view.repository}")
         render.out(_last_copy(view, SystemClock().wall_ms()))
+        for warning in view.warnings:
+            render.warn(warning)
         if view.failure:
             render.warn(f"the off-site copies are failing: {view.failure}")
             job = f"{OFFSITE_APP}/{NAME}"
@@ -147,6 +149,8 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         f"wrote {args.sheet}: store this file outside the cluster. The off-site copies cannot be restored "
         "without it"
     )
+    for warning in view.warnings:
+        render.warn(warning)
     render.say("an off-site copy starts now;  stratoswarm offsite  shows when it is done")
     return Exit.DONE
 

@@ -10,6 +10,7 @@ from typing import Final
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.coordinator.state.offsite_copier import misses_folder
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
@@ -18,6 +19,7 @@ from swarmlet.coordinator.transfers.application_lookup import (
     owners_by_node,
     volumes_on,
 )
+from swarmlet.coordinator.transfers.destinations import candidates, not_lent
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
@@ -29,12 +31,12 @@ from swarmlet.model.backup_layout import COORDINATOR, protection_warning
 from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest, refuse_updated
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.in_place import why_not_backed_up, why_not_copied
-from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
-from swarmlet.model.spec import BackupPolicy, Mode
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
 from swarmlet.model.workload import keeps_running
@@ -204,54 +206,17 @@ def backed_up_trees(cluster: ClusterState, application: Application) -> tuple[st
     )
 
 
-def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord]:
-    """Return the members that lend a folder; with a ``name``, only that one."""
-    return [
-        node
-        for node in cluster.nodes.values()
-        if node.state not in PAST
-        and name in {"", node.name}
-        and any(lent.path and lent.name == folder for lent in cluster.devices(node.node_uid))
-    ]
-
-
-def _not_lent(folder: str, name: str) -> tuple[str, str]:
-    """Return that no node lends a folder, or not the one with this ``name``, and how to lend it."""
-    who = f"{name} does not share" if name else "no node shares"
-    return (
-        f"{who} a host folder named {folder}",
-        f"on the node that should store the backups, run  swarmlet share {folder}=/PATH",
-    )
-
-
-def folder_warnings(cluster: ClusterState, policies: Iterable[BackupPolicy | None]) -> tuple[str, ...]:
-    """Return a sentence for each folder of scheduled backups that no node lends, or that several do."""
-    warnings = []
-    for folder, name in sorted({(one.folder, one.node) for one in policies if one and one.schedule}):
-        lenders = sorted(node.name for node in lenders_of(cluster, folder, name))
-        if not lenders:
-            detail, hint = _not_lent(folder, name)
-            warnings.append(f"{detail}, so the scheduled backups will fail: {hint}")
-        elif len(lenders) > 1:
-            hint = f"add  node: {lenders[0]}  next to the folder in the backup settings"
-            warnings.append(
-                f"{few(lenders, 5)} all share {folder}, so the scheduled backups will fail: {hint}"
-            )
-    return tuple(warnings)
-
-
 def lender_of(
     cluster: ClusterState, request: BackupRequest | FetchRequest | FolderRestoreRequest
 ) -> NodeRecord:
-    """Return the node that lends the folder for a backup; one that is down counts only if all are.
+    """Return the node that lends the folder for a backup.
 
     Raises:
         SwarmletError: ``SWL-608``: none does, or several do; ``SWL-576``: it cannot be reached now.
     """
-    lenders = lenders_of(cluster, request.folder, request.node)
+    lenders = candidates(cluster, request.folder, request.node)
     if not lenders:
-        raise invalid_request(*_not_lent(request.folder, request.node))
-    lenders = [node for node in lenders if node.state is not NodeState.DOWN] or lenders[:1]
+        raise invalid_request(*not_lent(request.folder, request.node))
     if len(lenders) > 1:
         names = few(sorted(node.name for node in lenders), 5)
         best = min(lenders, key=lambda node: node.state is not NodeState.READY)
@@ -287,6 +252,8 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         await mark_backed_up(steps, application, made_ms, verified)
     if written.protected:
         job.warn(protection_warning(written.protected))
+    if misses_folder(cluster, lender.node_uid, request.folder):
+        job.warn(f"the off-site copies do not include the host folder {request.folder} on {lender.name}")
     if not written.verified:
         job.warn(f"the backup is not verified: the agent on {lender.name} is too old to read it back")
     deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""

@@ -17,11 +17,11 @@ from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
-    application_of,
     owners_by_node,
     volumes_on,
 )
 from swarmlet.coordinator.transfers.backups import back_up, stopped_with_data, without_command
+from swarmlet.coordinator.transfers.destinations import schedule_note, schedules
 from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import for_backup, is_updating
@@ -93,6 +93,7 @@ class Transfers:
         self.upload: BackupUpload | None = None
         #: The last backup of the cluster for the off-site copies, if it has failed.
         self.failed_cluster_backup: Note | None = None
+        self._policies: dict[str, BackupPolicy] = {}
         self._tries: dict[str, _Try] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
         self._due: dict[str, int] = {}
@@ -121,11 +122,8 @@ class Transfers:
     def look(self) -> None:
         """Begin the backup that has waited longest, if one is due."""
         cluster, now_ms = self.steps.cluster, self.steps.clock.wall_ms()
-        scheduled = {
-            (application := application_of(cluster, row)).name: (application, row.spec.backup)
-            for row in cluster.workloads.values()
-            if row.spec.backup and row.spec.backup.schedule and not row.stopping
-        }
+        scheduled = schedules(cluster)
+        self._policies = {name: policy for name, (_, policy) in scheduled.items()}
         due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms)]
         self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
         # A backup without the command's dump would push out one that has it.
@@ -178,7 +176,7 @@ class Transfers:
         return any(now_s - self._due[name] < OVERDUE_S for name in waiting if not self._awaited[name])
 
     def notes(self) -> tuple[Note, ...]:
-        """Return a note for each application whose scheduled backup has failed or is overdue."""
+        """Return a note for each application whose scheduled backup has failed, is overdue or will fail."""
         now_s, notes = self.steps.clock.wall_ms() // 1000, []
         for name, since_s in self._due.items():
             key, subject = f"backup:{name}", f"the scheduled backup of {name}"
@@ -206,4 +204,6 @@ class Transfers:
                 step = "start or scale up that workload, or remove it from the file and deploy with --prune"
                 notes.append(Note(f"backup-partial:{name}", summary, step=step))
         notes += filter(None, [self.failed_cluster_backup])
-        return tuple(note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes)
+        # A note on the folder replaces that of the failure which it causes.
+        notes += filter(None, (schedule_note(self.steps.cluster, *item) for item in self._policies.items()))
+        return tuple({note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}.values())

@@ -62,6 +62,7 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         assert not estate.sheet.exists()
         done = estate.turn_on()
         assert done.returncode == 0, done.stderr
+        assert "no backups are scheduled for git" in done.stderr
         assert estate.sheet.stat().st_mode & 0o777 == 0o600
         copied = estate.until_copied()
         eventually(lambda: "new; checked" in estate.offsite().stdout, "the figures of the copy")

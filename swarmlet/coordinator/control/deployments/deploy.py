@@ -76,7 +76,7 @@ from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, Steer
-from swarmlet.coordinator.transfers.backups import folder_warnings
+from swarmlet.coordinator.transfers.destinations import folder_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
@@ -506,7 +506,9 @@ def _deployment_view(
         pool = pool_of(cluster)
         trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
     spread = why_spread(cluster, request.app, [item.name for item in request.workloads if item.together])
-    backups = folder_warnings(cluster, (workload.backup or None for workload in request.workloads))
+    backups = folder_warnings(
+        cluster, request.app or "this workload", (one.backup or None for one in request.workloads)
+    )
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     files = file_volumes.warnings(cluster, request.workloads, diffs)

@@ -25,6 +25,7 @@ async def begin(context: Context, request: DeployRequest) -> TransferList:
         raise invalid_request(
             "this request has no volumes to copy", "send the request to  POST /v1/deployments"
         )
+    deploy.refuse_unknown_volumes(request)
     plan = await deploy.planned(context, request)
     await record(context, request.app, "deploy --use-shared")
     names = {row.spec.name for row in oldest_first(context.services.cluster, request.app)}

@@ -12,8 +12,9 @@ from typing import IO, Final
 
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
-from swarmlet.coordinator.control.offsite.timing import copier_of, is_due
+from swarmlet.coordinator.control.offsite.timing import is_due
 from swarmlet.coordinator.control.workloads.scaling import trigger
+from swarmlet.coordinator.state.offsite_copier import copier_of
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.backups import copy_to_lender, write_archive
 from swarmlet.coordinator.transfers.jobs import Job

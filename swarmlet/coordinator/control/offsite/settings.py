@@ -9,14 +9,16 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import secrets, volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle, deploy
-from swarmlet.coordinator.control.offsite.timing import copier_of, copying_node, is_running, last_run
+from swarmlet.coordinator.control.offsite.timing import is_running, last_run
 from swarmlet.coordinator.control.workloads import submissions
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.offsite_copier import copier_of, copying_node
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import SetSecret, SteerWorkload
-from swarmlet.coordinator.transfers.backups import lender_of, lenders_of
+from swarmlet.coordinator.transfers.backups import lender_of
+from swarmlet.coordinator.transfers.destinations import lenders_of, offsite_warnings
 from swarmlet.errors import invalid_request
 from swarmlet.model import offsite_workload
 from swarmlet.model.backups import FetchRequest
@@ -61,6 +63,7 @@ async def status(context: Context) -> OffsiteView:
         is_running=is_running(cluster, row),
         copied_ms=good.ended_ms if good else None,
         failure=failure or row.pending_reason,
+        warnings=offsite_warnings(cluster),
     )
 
 

@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.offsite_copier import copying_node
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.model.offsite import OFFSITE_APP
-from swarmlet.model.offsite_workload import NAME
-from swarmlet.model.pins import is_pinned_to
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 
@@ -18,17 +16,6 @@ from swarmlet.model.states import AssignmentState
 DAILY_MS, RETRY_MS = 86_400_000, 15 * 60_000
 #: Milliseconds in which a copy that was asked for has begun.
 _BEGIN_MS: Final = 60_000
-
-
-def copier_of(cluster: ClusterState) -> WorkloadRecord | None:
-    """Return the workload that makes the copies, if they are on."""
-    rows = map(cluster.workloads.__getitem__, cluster.names.of(OFFSITE_APP, NAME))
-    return next((row for row in rows if not row.stopping and row.spec.schedule and row.spec.folders), None)
-
-
-def copying_node(cluster: ClusterState, row: WorkloadRecord) -> NodeRecord | None:
-    """Return the node that makes the copies, unless the cluster has forgotten it."""
-    return next((node for node in cluster.nodes.values() if is_pinned_to(row.spec, node)), None)
 
 
 def is_running(cluster: ClusterState, row: WorkloadRecord) -> bool:

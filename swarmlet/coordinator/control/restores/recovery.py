@@ -20,7 +20,8 @@ from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans
-from swarmlet.coordinator.transfers.backups import lenders_of, why_unreachable
+from swarmlet.coordinator.transfers.backups import why_unreachable
+from swarmlet.coordinator.transfers.destinations import lenders_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_data import AppOnNode
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -145,7 +146,8 @@ class _Recovery:
                         context, FetchRequest(folder=folder, node=lender.name)
                     )
                 except SwarmletError as failure:
-                    job.warn(failure.fields.get("detail") or failure.what)
+                    if self.request.dry_run or lender.node_uid != self.node.node_uid:  # said with the plan
+                        job.warn(failure.fields.get("detail") or failure.what)
                 else:
                     found += (_Found(backup, lender, folder) for backup in listed.items)
         return sorted(found, key=lambda one: -one.backup.made_ms)

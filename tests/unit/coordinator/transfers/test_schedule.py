@@ -10,6 +10,7 @@ from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.transfers import schedule
 from swarmlet.coordinator.transfers.application_lookup import application_of
 from swarmlet.coordinator.transfers.schedule import is_due
+from swarmlet.model.devices import Lent
 from swarmlet.model.spec import BackupPolicy
 from swarmlet.model.volumes import Kept
 from tests.fakes.mesh import QuietMesh
@@ -19,6 +20,14 @@ from tests.unit.coordinator.control.deployments.test_deploy import deploy, place
 from tests.unit.coordinator.control.test_volumes import DB, ready
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
+
+
+async def sharing(client, name: str) -> str:
+    """Join a node that shares the host folder ``shelf``, and return its uid."""
+    await ready(client, name)
+    (uid,) = (uid for uid, node in client.parts.cluster.nodes.items() if node.name == name)
+    client.parts.cluster.put_devices(uid, (Lent("shelf", path="/shelf"),))
+    return uid
 
 
 @pytest.mark.parametrize(
@@ -52,7 +61,7 @@ async def test_a_backup_is_due_once_a_time_has_passed_since_the_last(tmp_path, b
 async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_once(tmp_path, monkeypatch):
     async with api(tmp_path) as client:
         parts = client.parts
-        await ready(client, "a")
+        await sharing(client, "a")
         await deploy(client, {**DB, "backup": {"schedule": "* * * * *", "folder": "shelf"}})
         await placed(client, "db", 1)
         (node,) = parts.cluster.nodes.values()
@@ -70,10 +79,11 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
             "backup-missed",
             "the backup is waiting for another volume transfer to finish",
         )
+        del parts.cluster.features[node.node_uid]
         moved.set()
         (note,) = await until(lambda: transfers.look() or transfers.notes())
         assert "failed, and will be retried" in note.summary
-        assert "no node shares a host folder named shelf" in note.detail
+        assert "has not connected" in note.detail
         assert note.step.endswith("  stratoswarm backup shop --folder shelf")
         transfers.look()
         assert len(transfers.jobs.views()) == 2
@@ -90,7 +100,7 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
 ):
     async with api(tmp_path) as client:
         parts, policy = client.parts, {"schedule": "* * * * *", "folder": "shelf"}
-        await ready(client, "a")
+        await sharing(client, "a")
         await deploy(
             client,
             {**DB, "backup": policy | {"command": ["dump"]}},
@@ -115,6 +125,7 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
             transfers.notes()[-1].summary
             == "the scheduled backups of shop do not include db, which is stopped"
         )
+        transfers.jobs.stop()
 
 
 async def test_a_backup_waits_for_an_update_but_not_for_ever(tmp_path, monkeypatch):
@@ -134,3 +145,24 @@ async def test_a_backup_waits_for_an_update_but_not_for_ever(tmp_path, monkeypat
         monkeypatch.setattr(schedule, "_UPDATE_WAIT_S", 0)
         transfers.look()
         assert len(transfers.jobs.views()) == 1
+
+
+async def test_a_schedule_without_exactly_one_folder_is_a_problem_before_it_is_due(tmp_path):
+    async with api(tmp_path) as client:
+        transfers = services_of(client.parts, client.nodes, QuietMesh()).transfers
+        policy = {"schedule": "0 4 29 2 *", "folder": "shelf"}
+        await deploy(client, {**DB, "backup": policy})
+        transfers.look()
+        assert [note.detail for note in transfers.notes()] == ["no node shares a host folder named shelf"]
+        await sharing(client, "a")
+        assert transfers.notes() == ()
+        await sharing(client, "b")
+        (note,) = transfers.notes()
+        assert (note.summary, note.detail) == (
+            "the scheduled backups of shop will fail",
+            "a, b all share shelf",
+        )
+        assert "node: a" in note.step
+        await deploy(client, {**DB, "backup": policy | {"node": "a"}})
+        transfers.look()
+        assert transfers.notes() == ()
