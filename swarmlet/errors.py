@@ -154,6 +154,7 @@ class _Fields(dict[str, str]):
 _NOTHING_HERE = "nothing was changed on this device"
 #: What is said of most failures to stay as it was.
 NOTHING = "nothing was changed"
+_ENV_FILE = "(in /etc/swarmlet/swarmlet.env if the agent is a system service)"
 _MINT = "on the coordinator run  stratoswarm cluster create-join-token"
 
 #: The entry of each code.
@@ -449,7 +450,7 @@ class Code:
     IDENTITY_PERMISSIONS: Final = _entry(
         "SWL-303", StateError, Exit.FAILED,
         "the identity in {path} belongs to another user or other users can read it",
-        "the agent did not use it", "{first}make the files readable only by their owner (chmod 600), or join again with a new token",
+        "the agent did not use it", "{first}make the identity files in {path} readable only by their owner (chmod 600), or join again with a new token",
     )
     PORT_IN_USE: Final = _entry(
         "SWL-304", LocalError, Exit.FAILED,
@@ -639,13 +640,13 @@ class Code:
     COMMAND_NOT_FOUND: Final = _entry(
         "SWL-501", WorkError, Exit.FAILED,
         "the command {command} does not exist {location}",
-        "nothing else was started",
+        "this replica was not started",
         "check the command's path, or use the full path; --source uploads a program from your machine; for a process,  --constraint name==NODE  chooses a node that has the command",
     )
     IMAGE_NOT_FOUND: Final = _entry(
         "SWL-502", WorkError, Exit.FAILED,
         "the image {image} is not on the node and cannot be pulled: {detail}",
-        "nothing else was started",
+        "this replica was not started",
         "check the image's name, or load the image on the node; for a local image run  stratoswarm image push IMAGE,  for a private registry run  stratoswarm secret set registry/HOST",
     )
     ENGINE_MISSING: Final = _entry(
@@ -666,17 +667,17 @@ class Code:
     OVER_LIMIT: Final = _entry(
         "SWL-506", WorkError, Exit.FAILED,
         "{wanted}, and this node allows {limit} ({key})",
-        "the node did not start the workload", "lower the workload's request, or raise {key} on the node",
+        "the node did not start the workload", f"lower the workload's request, or raise {{key}} on the node {_ENV_FILE}",
     )
     ENGINE_REFUSED: Final = _entry(
         "SWL-507", WorkError, Exit.FAILED,
         "the container engine refused the workload: {detail}",
-        "nothing else was started", "change the workload option that the engine's error mentions",
+        "this replica was not started", "change the workload option that the engine's error mentions",
     )
     SPAWN_FAILED: Final = _entry(
         "SWL-508", WorkError, Exit.FAILED,
         "the process could not be started on the node {node}: {detail}",
-        "nothing else was started", "on the node run  swarmlet profile-hardware",
+        "this replica was not started", "on the node run  swarmlet profile-hardware",
     )
     OUTPUT_UNREACHABLE: Final = _entry(
         "SWL-509", WorkError, Exit.UNREACHABLE,
@@ -686,7 +687,7 @@ class Code:
     COMMAND_FORBIDDEN: Final = _entry(
         "SWL-510", WorkError, Exit.FAILED,
         "the command cannot be run {location}: {detail}",
-        "nothing else was started", "fix the problem {location}, or in the files that you uploaded, or run another command",
+        "this replica was not started", "fix the problem {location}, or in the files that you uploaded, or run another command",
     )
     WAIT_OVER: Final = _entry(
         "SWL-511", WorkError, Exit.TIMED_OUT,
@@ -696,7 +697,7 @@ class Code:
     NOT_STARTED: Final = _entry(
         "SWL-512", WorkError, Exit.FAILED,
         "{workload} failed to start: {reason}",
-        "nothing else was started", "{hint}; stratoswarm inspect {workload}",
+        "other replicas and workloads may have started", "{hint}; stratoswarm inspect {workload}",
     )
     OUTPUT_INCOMPLETE: Final = _entry(
         "SWL-584", NotFoundError, Exit.NOT_FOUND,
@@ -715,7 +716,7 @@ class Code:
     OTHER_PROCESSOR: Final = _entry(
         "SWL-514", WorkError, Exit.FAILED,
         "the image {image} is for {made_for} processors and the processor of the node {node} is {processor}",
-        "nothing else was started", "build the image for {processor} too, or  --constraint arch=={made_for}",
+        "this replica was not started", "build the image for {processor} too, or  --constraint arch=={made_for}",
     )
     UPDATE_FAILED: Final = _entry(
         "SWL-515", WorkError, Exit.FAILED,
@@ -803,7 +804,7 @@ class Code:
     PORT_NOT_LENT: Final = _entry(
         "SWL-550", WorkError, Exit.FAILED,
         "the owner of the node {node} does not let containers open its port {port}",
-        "nothing was started", "add {port} to SWARM_HOST_PORTS on that node, or use  publish: {port}  to open the port on the coordinator",
+        "nothing was started", f"add {{port}} to SWARM_HOST_PORTS on that node {_ENV_FILE}, or use  publish: {{port}}  to open the port on the coordinator",
     )
     PRIVILEGED_NOT_ALLOWED: Final = _entry(
         "SWL-552", WorkError, Exit.FAILED,
@@ -856,7 +857,7 @@ class Code:
         "SWL-525", WorkError, Exit.FAILED,
         "the owner of the node {node} does not allow commands inside its workloads",
         "{workload} keeps running",
-        "set SWARM_ALLOW_EXEC=true for the agent on {node} and restart the agent",
+        f"set SWARM_ALLOW_EXEC=true for the agent on {{node}} {_ENV_FILE} and restart the agent",
     )
     EXEC_CUT_OFF: Final = _entry(
         "SWL-526", WorkError, Exit.UNREACHABLE,

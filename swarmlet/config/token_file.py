@@ -41,7 +41,7 @@ def judge_mode(mode: int) -> Verdict:
     if mode & (stat.S_IWGRP | stat.S_IWOTH):
         return Verdict(refused=True)
     if mode & (stat.S_IRGRP | stat.S_IROTH):
-        return Verdict(warning="can be read by other users; to fix that: chmod go-r")
+        return Verdict(warning="can be read by other users")
     return Verdict()
 
 
@@ -82,7 +82,8 @@ def open_token_file(path: str) -> TokenFile:
             else error(Code.TOKEN_UNREADABLE, path=path, detail=verdict.unusable)
         )
     os.set_blocking(fd, True)
-    return TokenFile(fd, (f"the token file {path} {verdict.warning}",) if verdict.warning else ())
+    warning = f"the token file {path} {verdict.warning}; to fix that: chmod go-r {path}"
+    return TokenFile(fd, (warning,) if verdict.warning else ())
 
 
 def _writable(path: str) -> SwarmletError:

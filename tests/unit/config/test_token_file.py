@@ -65,10 +65,10 @@ def test_a_symbolic_link_as_kubernetes_makes_it_is_followed(tmp_path):
     write(tmp_path / "..2024" / "token", 0o644)
     (tmp_path / "..data").symlink_to("..2024")
     (tmp_path / "token").symlink_to("..data/token")
-    opened = open_token_file(str(tmp_path / "token"))
+    opened = open_token_file(path := str(tmp_path / "token"))
     os.close(opened.fd)
     assert opened.warnings == (
-        f"the token file {tmp_path}/token can be read by other users; to fix that: chmod go-r",
+        f"the token file {path} can be read by other users; to fix that: chmod go-r {path}",
     )
 
 
