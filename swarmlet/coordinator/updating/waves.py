@@ -214,7 +214,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
     failure = status.failed
     if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
         if failure.interrupted:
-            return _interrupted(step, failure.reason)
+            return _interrupted(step, "the test period of the new version", failure.reason)
         return replace(
             step, stage=Stage.FAILED, reason=f"the node rolled back to {node.version}: {failure.reason}"
         )
@@ -225,7 +225,9 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
             is_kept = not status.on_trial or node.connected_s >= KEPT_AFTER_S
             return replace(step, stage=Stage.UPDATED, reason="") if is_kept else None
         if node.errand is not UpdateRequest.SWITCHING:
-            return _interrupted(step, "the new version did not start")
+            # The node reports no failure, so the request may never have reached it.
+            why = f"the connection to the node broke, and the node still runs {node.version}"
+            return _interrupted(step, "the switch to the new version", why)
     return _overdue(now, node, step)
 
 
@@ -241,14 +243,14 @@ def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
     )
 
 
-def _interrupted(step: Step, reason: str) -> Step:
+def _interrupted(step: Step, what: str, reason: str) -> Step:
     count = step.interruptions + 1
     if count >= MOST_INTERRUPTIONS:
-        reason = f"the test period of the new version was interrupted {count} times: {reason}"
+        reason = f"{what} was interrupted {count} times: {reason}"
         return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
     return replace(
         step,
         stage=Stage.AGAIN,
         interruptions=count,
-        reason=f"the test period of the new version was interrupted: {reason}",
+        reason=f"{what} was interrupted: {reason}",
     )

@@ -189,6 +189,12 @@ def test_a_trial_ends_by_what_the_node_says_or_by_its_silence(
     assert [step.stage for step in steps] == ([] if stage is None else [stage])
 
 
+def test_a_broken_connection_is_not_blamed_on_the_new_version() -> None:
+    (step,) = plan(Situation(UPDATE, {"a": ASKED}, [Node("a", "a", OLD, 1.0, ABLE)], 1000)).steps
+    assert step.stage is Stage.AGAIN
+    assert step.reason.endswith(f"the connection to the node broke, and the node still runs {OLD}")
+
+
 def test_silence_while_no_coordinator_led_does_not_count() -> None:
     now = Situation(UPDATE, {"a": ASKED}, [Node("a", "a", OLD)], 2 * PATIENCE_MS, 2 * PATIENCE_MS - 1000)
     assert plan(now) == waves.Plan()
