@@ -99,7 +99,14 @@ def error_of(cluster: ClusterState, loss: Loss) -> SwarmletError:
     if loss.older_uid:
         facts.append(f"{older} has an older copy")
     name = f"{volume.workload}/{volume.name}"
-    return error(Code.VOLUME_LOST, volume=name, node=node, last=", ".join(facts))
+    fields = {"volume": name, "node": node, "last": ", ".join(facts)}
+    if is_of_daemon(cluster, volume.key) and (owner := cluster.nodes.get(loss.node_uid)):
+        heir = next(_heirs(cluster, owner), owner)
+        fields["instead"] = (
+            f"to restore a backup, run  stratoswarm volume restore FILE --only {name} --to {heir.name};"
+            f"  to start with an empty volume, run:  stratoswarm volume rm {name} --node {owner.name}"
+        )
+    return error(Code.VOLUME_LOST, **fields)
 
 
 def _lost_keys(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> list[Key]:
