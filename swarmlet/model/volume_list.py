@@ -17,6 +17,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
     on with one on another node. With ``backup_removed``, the node with its last backup was removed.
     ``backup_name`` is the name of its app in backups, such as ``my-app`` for ``My_App``.
+    ``next_step`` says what to do about a lost volume.
     """
 
     name: str
@@ -36,6 +37,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     leftover: bool = False
     backup_removed: bool = False
     backup_name: str = ""
+    next_step: str = ""
 
 
 class VolumeList(View, frozen=True, kw_only=True):

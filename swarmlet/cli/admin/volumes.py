@@ -79,9 +79,10 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     )
     for node, why in volumes.silent.items():
         render.say(f"could not query {node} ({why}): its volumes are shown as last reported")
-    for name in sorted({_full_name(volume) for volume in volumes.items if volume.lost}):
-        render.warn(f"the volume {name} is missing from its node")
-        render.advise("next: ", error(Code.VOLUME_LOST, volume=name).next)
+    lost = {(_full_name(one), one.node, one.next_step) for one in volumes.items if one.lost}
+    for name, node, next_step in sorted(lost):
+        render.warn(f"the volume {name} is missing from its node {node}")
+        render.advise("next: ", next_step or error(Code.VOLUME_LOST, volume=name).next)
     for volume in (one for one in volumes.items if one.leftover and args.output in ("table", "wide")):
         command = f"stratoswarm volume rm {_full_name(volume)} --node {volume.node}"
         render.say(f"{volume.node} has an old copy of {_full_name(volume)}; to delete it:  {command}")

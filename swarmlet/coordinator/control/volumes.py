@@ -13,7 +13,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
+from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
@@ -173,6 +173,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         verified=bool(kept.verified) and not is_removed and not is_damaged,
         backup_removed=is_removed,
         backup_name=backup_name,
+        next_step=error_of(cluster, Loss(node.node_uid, kept)).next if kept.lost else "",
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
 
@@ -263,13 +264,15 @@ def _last_use_ms(cluster: ClusterState, node: NodeRecord, kept: Kept) -> int:
     ends_ms = (
         record.state_since_ms
         for record in records
-        if (record.node_uid, record.replica) == (node.node_uid, kept.replica)
+        if record.node_uid == node.node_uid
         and record.exit_code is not None
-        and _mounts(cluster.version(record.workload_id, record.version).spec, kept)
+        and _mounts(cluster.version(record.workload_id, record.version).spec, record.replica, kept)
     )
     return max(kept.used_ms, *ends_ms, 0) if kept.used_ms else 0
 
 
-def _mounts(spec: WorkloadSpec, kept: Kept) -> bool:
-    """Return whether a workload may have had a volume; only nodes know those that an image declares."""
+def _mounts(spec: WorkloadSpec, replica: int, kept: Kept) -> bool:
+    """Return whether a replica may have had a volume; only nodes know those that an image declares."""
+    if kept.replica != (0 if spec.mode is Mode.DAEMON else replica):
+        return False
     return bool(spec.together) or any(volume.name == kept.name for volume in spec.volumes)
