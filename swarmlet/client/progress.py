@@ -277,6 +277,7 @@ def _revert_status(version: int, item: WorkloadView, update: UpdateView) -> Chan
 def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
     runs = f"version {update.version} runs on {update.updated} of {update.wanted} replicas"
+    runs += _offline(one for one in _healthy(item) if one.version == update.version)
     if update.obstacle is None:
         watched = (
             " and is being tested there before the other replicas are updated"
@@ -297,9 +298,10 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         return ChangeStatus(f"{runs}: {update.why}")
     patience_s = _PATIENCE_S[update.obstacle]
     if update.obstacle is Obstacle.AWAY and (
-        update.updated or (update.phase is Phase.REVERTING and item.running)
+        (update.updated and not item.down) or (update.phase is Phase.REVERTING and item.running)
     ):
-        said = f"{runs}, and the others follow when their nodes are back: {update.why}"
+        rest = "the others follow" if update.updated < update.wanted else "the update finishes"
+        said = f"{runs}, and {rest} when their nodes are back: {update.why}"
         return ChangeStatus(said, End.THROUGH, patience_s)
     return ChangeStatus(f"{runs} and is waiting: {update.why}", End.WAITS, patience_s)
 
@@ -334,12 +336,7 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     is_sick = expected.change is Change.UNCHANGED and fails_check
     if crashing or (is_sick and not item.running):
         return ChangeStatus(crashing or item.reason, End.FAILED)
-    live = _live(item)
-    healthy = [
-        replica
-        for replica in live
-        if replica.state is AssignmentState.RUNNING and replica.healthy is not False
-    ]
+    live, healthy = _live(item), _healthy(item)
     if len(healthy) + item.succeeded >= item.wanted and item.state is not WorkloadState.PENDING:
         # The cluster has watched these changes for that time already.
         settled = expected.change in {Change.UPDATE, Change.UNCHANGED, Change.ADJUST} or not item.wanted
@@ -355,6 +352,16 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
 
 def _live(item: WorkloadView) -> list[AssignmentView]:
     return [replica for replica in item.assignments if replica.state not in TERMINAL and not replica.stop]
+
+
+def _healthy(item: WorkloadView) -> list[AssignmentView]:
+    return [one for one in _live(item) if one.state is AssignmentState.RUNNING and one.healthy is not False]
+
+
+def _offline(replicas: Iterable[AssignmentView]) -> str:
+    """Return a remark on the replicas that count only by the last report of a node that is down."""
+    count = sum(replica.node_state is NodeState.DOWN for replica in replicas)
+    return f" ({count} of them offline)" if count else ""
 
 
 def _crashing(item: WorkloadView, *, told_new: bool) -> str:
@@ -373,7 +380,7 @@ def _crashing(item: WorkloadView, *, told_new: bool) -> str:
 
 def _where(item: WorkloadView, healthy: list[AssignmentView]) -> str:
     version = f"version {item.version} " if item.version > 1 else ""
-    return f"{version}runs: {wait.places(healthy)}"
+    return f"{version}runs: {wait.places(healthy)}{_offline(healthy)}"
 
 
 def _waits(item: WorkloadView) -> ChangeStatus | None:

@@ -208,6 +208,8 @@ def _missing_image(item: WorkloadView, causes: Sequence[Cause]) -> str | None:
 
 def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
     """Warn of what nodes say of running replicas: a misplaced volume, a kept file, a failing check."""
+    if item.unplaced and item.state is WorkloadState.RUNNING:
+        reporter.warn(f"{item.name}: {item.reason}")
     for reason, cause in {replica.reason: cause_of(replica) for replica in item.assignments}.items():
         if cause.is_warning or (item.running and cause.kind == CauseKind.CHECK_FAILED):
             reporter.warn(f"{item.name}: {reason}")

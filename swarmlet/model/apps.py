@@ -8,7 +8,7 @@ from typing import Final, Protocol, TypeVar
 
 import msgspec
 
-from swarmlet.model.brief_views import WorkloadRow, shown_state
+from swarmlet.model.brief_views import WorkloadRow, shown_state, shown_wanted
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Together
 from swarmlet.model.states import TERMINAL
@@ -79,8 +79,8 @@ def _why_degraded(item: WorkloadRow | WorkloadView) -> str:
     """Return why a running workload lacks replicas, or may do so; empty if it has all of them."""
     if shown_state(item) != "running":
         return ""
-    if item.running + item.succeeded < item.wanted:
-        return "; ".join(filter(None, (f"{item.running} of {item.wanted} replicas are running", item.reason)))
+    if item.running + item.succeeded < (wanted := shown_wanted(item)):
+        return "; ".join(filter(None, (f"{item.running} of {wanted} replicas are running", item.reason)))
     places = (one for one in item.assignments if one.state not in TERMINAL)
     return next(
         (f"{one.node} is not responding" for one in places if one.node_state is NodeState.SUSPECT), ""

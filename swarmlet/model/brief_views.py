@@ -139,6 +139,12 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     #: Set while replicas may run another version than ``spec``.
     update: UpdateRow | UnsetType | None = UNSET
     links: tuple[Link, ...] = ()
+    unplaced: int = 0
+
+
+def shown_wanted(item: "WorkloadRow | WorkloadView") -> int:
+    """Return how many replicas people expect: a daemon also needs one on each node that cannot start it."""
+    return item.wanted + item.unplaced
 
 
 def shown_state(item: "WorkloadRow | WorkloadView") -> str:

@@ -160,10 +160,11 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 class UpdateView(msgspec.Struct, frozen=True, gc=False):
     """The progress of an update to ``version``.
 
-    ``updated`` counts the replicas that have the version and run. ``good`` is the version that a failure
-    reverts to, ``failed`` the version that failed last, and ``reason`` and ``cause`` say why. While the
-    version waits for its window the update is paused: ``opens_ms`` is the end of the wait, and ``reason``
-    describes it. ``obstacle`` is what keeps an update from going on, and ``why`` describes that.
+    ``updated`` counts the replicas that have the version and run, or ran when their nodes went offline.
+    ``good`` is the version that a failure reverts to, ``failed`` the version that failed last, and ``reason``
+    and ``cause`` say why. While the version waits for its window the update is paused: ``opens_ms`` is the
+    end of the wait, and ``reason`` describes it. ``obstacle`` is what keeps an update from going on, and
+    ``why`` describes that.
     """
 
     phase: Phase

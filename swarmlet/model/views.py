@@ -467,6 +467,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     listens: bool | None = None
     dropped: str | UnsetType = UNSET  # ``pruned`` or ``removed``: it is no longer a part of its app
     held: bool | UnsetType = UNSET  # it is stopped while its data is moved or restored; lists lack it
+    unplaced: int = 0  # nodes that should have a replica of this daemon, and that ``wanted`` does not count
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

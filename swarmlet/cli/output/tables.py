@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
-from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow, shown_state
+from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow, shown_state, shown_wanted
 from swarmlet.model.membership import NodeState
-from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 
 if TYPE_CHECKING:
     from swarmlet.model.views import AssignmentView, AuditView, EventView, NodeView, TokenView, WorkloadView
@@ -134,8 +134,8 @@ def workloads(
         [
             item.name,
             shown_state(item),
-            f"{item.running + item.succeeded}/{item.wanted}",
-            _some([*_places(item)], None if wide or all_nodes else _NODES) or "-",
+            f"{item.running + item.succeeded}/{shown_wanted(item)}",
+            _some(sorted(_places(item), key=_by_number), None if wide or all_nodes else _NODES) or "-",
             age(now_ms - item.since_ms),
             "; ".join(filter(None, (_restarts(item), item.reason))) or "-",
         ]
@@ -152,6 +152,11 @@ def _restarts(item: WorkloadRow | WorkloadView) -> str:
     """Return how often the current replicas have restarted; a schedule counts each run as a restart."""
     count = sum(replica.restarts for replica in item.assignments if replica.state not in TERMINAL)
     return f"{count} restart{'s' * (count > 1)}" if count and item.spec.mode != "cron" else ""
+
+
+def _by_number(name: str) -> str:
+    """Return the key that sorts ``pi-2`` before ``pi-10``."""
+    return re.sub(r"\d+", lambda digits: digits[0].zfill(20), name)
 
 
 def _some(names: Sequence[str], most: int | None) -> str:
@@ -173,16 +178,19 @@ def _places(item: WorkloadRow | WorkloadView) -> Iterable[str]:
 
 
 def assignments(item: WorkloadView, now_ms: int) -> Table:
-    """Return the replicas of one workload."""
+    """Return the replicas of one workload; a node reports a schedule as preparing between its runs."""
+    is_cron = item.spec.mode == "cron"
     headers = ["REPLICA", "NODE", "STATE", "SINCE", "EXIT", "RESTARTS", "EPOCH", "VERSION", "WHY"]
     rows = [
         [
             str(replica.replica),
             replica.node,
-            replica.state,
+            WorkloadState.SCHEDULED
+            if is_cron and replica.state is AssignmentState.PREPARING
+            else replica.state,
             age(now_ms - replica.since_ms),
             "-" if replica.exit_code is None else str(replica.exit_code),
-            str(replica.restarts),
+            "0" if is_cron else str(replica.restarts),
             str(replica.epoch),
             str(replica.version),
             _why(replica),

@@ -14,6 +14,7 @@ from swarmlet.coordinator.control import paging
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.http.call import Call
+from swarmlet.coordinator.scheduling.daemons import unplaced_on
 from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.views.metrics import SILENT, Disk, Snapshot, Tally, exposition
 from swarmlet.coordinator.views.nodes import is_behind
@@ -59,6 +60,7 @@ async def _count_replicas(services: Services, tally: Tally) -> None:
     for row in list(cluster.workloads.values()):
         waits_for = prospect_of(cluster, row).waits_for if row.pending_reason and not row.stopping else None
         tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes, waits_for)
+        tally.wanted += len(unplaced_on(cluster, row))
         counted += 1 + len(row.numbers)
         if counted >= _SLICE:
             counted = 0

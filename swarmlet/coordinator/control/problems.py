@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control import nodes
@@ -14,7 +15,7 @@ from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads.published_ports import status_of, why_unreachable
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.host.own_address import KnownAddress
-from swarmlet.coordinator.store import dismissals
+from swarmlet.coordinator.store import dismissals, revisions
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.views.problems import of_workloads, symptoms
@@ -23,6 +24,7 @@ from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.names import few
 from swarmlet.model.problems import ProblemKind, ProblemList
+from swarmlet.model.records import WorkloadRecord
 
 logger = logging.getLogger(__name__)
 
@@ -168,14 +170,23 @@ async def _of_workloads(context: Context) -> list[_Found]:
         row = reasons.explained(row)
         status, now_ms = status_of(services, row), context.now_ms()
         own = [*of_workloads.of_workload(cluster, row, status, now_ms)]
-        found += own
         # A failed update, or one lost replica, does not explain a broken address.
         if not any(
             isinstance(one, symptoms.Symptom) and one.kind is not ProblemKind.UPDATE_FAILED for one in own
         ):
             broken = why_unreachable(services, row) if status.running else ()
             found += of_workloads.of_addresses(cluster, row, status, broken, now_ms)
+        found += of_workloads.of_unplaced(cluster, row, status, own)
+        found += [await _dated(context, row, one) for one in own]
         if (counted := counted + 1 + len(row.numbers)) >= _SLICE:
             counted = 0
             await asyncio.sleep(0)
     return found
+
+
+async def _dated(context: Context, row: WorkloadRecord, one: _Found) -> _Found:
+    """Return a failed update with the time of its failure; the rollout has only that of its last step."""
+    if not isinstance(one, symptoms.Symptom) or one.kind is not ProblemKind.UPDATE_FAILED:
+        return one
+    query = partial(revisions.failed_ms, workload_id=row.workload_id, version=row.rollout.newest)
+    return one._replace(since_ms=await context.reader.read(query) or one.since_ms)

@@ -21,10 +21,11 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import names_error
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, Rollout, format_numbers
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import LOST
 
@@ -33,6 +34,8 @@ NO_NODE: Final = "no node fits; the workload starts as soon as a node does"
 #: Most nodes without a replica that one answer looks at, and most nodes and reasons that it names.
 _MOST_ASKED: Final = 200
 _MOST_NAMED: Final = 4
+#: States of the nodes on which users expect a replica; a node that is still joining gets it in a moment.
+_EXPECTED: Final = frozenset({NodeState.READY, NodeState.SUSPECT, NodeState.DOWN})
 
 
 class DaemonPlan(NamedTuple):
@@ -45,6 +48,7 @@ class DaemonPlan(NamedTuple):
         lose: Assignments to declare lost because their node was removed.
         reason: Why a node that fits has no replica yet.
         homeless: Replicas that have ended and that their nodes refuse now, each with the reason.
+        unplaced: Uids of nodes that should have a replica and have no number yet, each with the reason.
     """
 
     rollout: Rollout | None = None
@@ -53,6 +57,7 @@ class DaemonPlan(NamedTuple):
     lose: tuple[str, ...] = ()
     reason: str = ""
     homeless: Mapping[int, str] = {}
+    unplaced: Mapping[str, str] = {}
 
 
 def plan_daemon(
@@ -78,6 +83,7 @@ def plan_daemon(
     waiting: list[AssignmentRecord] = []
     reasons: list[str] = []
     homeless: dict[int, str] = {}
+    unplaced: dict[str, str] = {}
     for uid in sorted(nodes):
         node, current = cluster.nodes.get(uid), _assignment_of(cluster, workload, uid)
         if node is None or node.state in PAST:
@@ -87,9 +93,7 @@ def plan_daemon(
         elif current is not None and misses_volume(cluster, workload, current):
             waiting.append(current)
         elif _may_start(current, workload.version):
-            loss = loss_on(cluster, workload, 0, uid)
-            refusal = _refusal(cluster, demand, node, usage_of(uid))
-            refusal = NodeRefusal("volumes", why_lost(cluster, loss)) if loss else refusal
+            refusal = _lost_volume(cluster, workload, uid) or _refusal(cluster, demand, node, usage_of(uid))
             if refusal is None:
                 place.append((next(numbers) if current is None else current.replica, uid))
                 continue
@@ -97,6 +101,8 @@ def plan_daemon(
                 homeless[current.replica] = f"{node.name}: {refusal.reason}"
             if _would_fit(cluster, demand, node):
                 reasons.append(f"{node.name}: {refusal.reason}")
+                if current is None and node.state in _EXPECTED:
+                    unplaced[uid] = reasons[-1]
     removed = {record.replica for record in (*gone, *leaving) if record is not None}
     keep = (set(workload.numbers) - removed) | {number for number, _ in place}
     return DaemonPlan(
@@ -104,9 +110,24 @@ def plan_daemon(
         tuple(place),
         stop=_live_ids((*leaving, *waiting)),
         lose=_live_ids(gone),
-        reason=_combined_reason(reasons) if keep or reasons else NO_NODE,
+        reason=combined_reason(reasons) if keep or reasons else NO_NODE,
         homeless=homeless,
+        unplaced=unplaced,
     )
+
+
+def unplaced_on(cluster: ClusterState, workload: WorkloadRecord) -> Mapping[str, str]:
+    """Return the nodes that lack a daemon's replica and that ``wanted`` leaves out, each with the reason."""
+    spec = workload.spec
+    if spec.mode is not Mode.DAEMON or not workload.pending_reason or workload.stopping or spec.lease_s:
+        return {}
+    others = cluster.nodes.keys() - cluster.replicas(workload.workload_id).homes.keys()
+    return plan_daemon(cluster, workload, demand_of(spec), cluster.usage, others).unplaced
+
+
+def _lost_volume(cluster: ClusterState, workload: WorkloadRecord, node_uid: str) -> NodeRefusal | None:
+    loss = loss_on(cluster, workload, 0, node_uid)
+    return NodeRefusal("volumes", why_lost(cluster, loss)) if loss else None
 
 
 def why_left_out(cluster: ClusterState, workload: WorkloadRecord) -> str:
@@ -201,7 +222,8 @@ def _facts(cluster: ClusterState, node: NodeRecord) -> NodeFacts | None:
     return None if member is None else member[1].facts
 
 
-def _combined_reason(reasons: list[str]) -> str:
+def combined_reason(reasons: list[str]) -> str:
+    """Return one reason for all nodes that lack a replica; a lost volume comes first."""
     if not reasons:
         return ""
     others = "" if len(reasons) == 1 else f", and {len(reasons) - 1} more"

@@ -380,6 +380,8 @@ class _Planner:
         self._successors.hold(workload, placed={replica for replica, _ in steps.place})
         if (workload.changing or workload.rollout.waits) and steps.rollout is None:
             self._advance_rollout(workload, replicas, steps.homeless, crowded=False)
+        if not steps.reason or (steps.unplaced and not workload.pending_reason):
+            self._set_reason(workload, steps.reason)  # the first node lacks a replica, or none does any more
         return steps.reason
 
     def _add_placement(

@@ -127,15 +127,20 @@ def is_finishing(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
 
 def is_well(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:
     """Return whether a replica runs and is healthy by its last report."""
-    is_running = record.state is AssignmentState.RUNNING and not record.stop
-    is_healthy = spec.health is None or record.healthy_ms is not None
-    return is_running and is_healthy and node is not None and node.state in HEARD_OF
+    is_running = record.state is AssignmentState.RUNNING
+    return is_running and was_in_place(record, spec) and node is not None and node.state in HEARD_OF
 
 
 def is_in_place(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:
     """Return whether a replica is in order: healthy, or ready on its node for the next cron job."""
-    is_scheduled = spec.mode is Mode.CRON and record.state is AssignmentState.PREPARING and not record.stop
-    return is_well(record, spec, node) or (is_scheduled and node is not None and node.state in HEARD_OF)
+    return was_in_place(record, spec) and node is not None and node.state in HEARD_OF
+
+
+def was_in_place(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
+    """Return whether a replica was in order at its last report; its node may be offline by now."""
+    if record.state is AssignmentState.RUNNING:
+        return not record.stop and (spec.health is None or record.healthy_ms is not None)
+    return not record.stop and spec.mode is Mode.CRON and record.state is AssignmentState.PREPARING
 
 
 def is_settled(

@@ -27,7 +27,8 @@ class WorkloadStatus(NamedTuple):
     """The state of a workload, with its start and reason.
 
     ``running`` and ``succeeded`` count replicas; ``exit_code`` is set once the workload finished by itself.
-    ``is_down`` as :func:`is_down` says. ``views/conditions.py`` adds the last two.
+    ``is_down`` as :func:`is_down` says. ``views/conditions.py`` adds ``condition`` and ``listens``.
+    ``unplaced`` has the nodes that lack a daemon's replica, by uid, each with the reason.
     """
 
     state: WorkloadState
@@ -40,6 +41,7 @@ class WorkloadStatus(NamedTuple):
     cause: Cause = NO_CAUSE
     condition: str = ""
     listens: bool | None = None
+    unplaced: Mapping[str, str] = {}
 
     def because(self, reason: str, cause: Cause = NO_CAUSE) -> WorkloadStatus:
         """Return this status with another reason."""

@@ -93,6 +93,12 @@ def of_workload(db: sqlite3.Connection, workload_id: str) -> list[Revision]:
     return [Revision(rows.version(row[:4]), *row[4:]) for row in found]
 
 
+def failed_ms(db: sqlite3.Connection, workload_id: str, version: int) -> int | None:
+    """Return when a version failed, if that is stored."""
+    query = "SELECT failed_ms FROM revision WHERE workload_id = ? AND version = ?"
+    return next((row[0] for row in db.execute(query, (workload_id, version))), None)
+
+
 def content(db: sqlite3.Connection) -> set[str]:
     """Return the digests of the small files of all stored versions."""
     specs = (rows.version(row[:4]).spec for row in db.execute("SELECT * FROM revision"))

@@ -67,13 +67,13 @@ def with_condition(
         return (
             status if cause_of(looping).retry_s is not None else status.because(*why_looping(looping, now_ms))
         )
-    if unhealthy := next(filter(is_unhealthy, present), None):
+    if unhealthy := min(filter(is_unhealthy, present), key=lambda one: cause_of(one).since_ms, default=None):
         return status.because(unhealthy.reason, cause_of(unhealthy))._replace(condition=Condition.UNHEALTHY)
     if not silent:
         return status
     record = max(silent, key=lambda one: _waited_ms(one, now_ms))
     numbers = closed[record.assignment_id].missed or served_ports(row.spec) or [row.spec.port]
-    cause = Cause(CauseKind.NOT_LISTENING, since_ms=cluster.closed_ms.get(record.assignment_id, 0))
+    cause = Cause(CauseKind.NOT_LISTENING, since_ms=cluster.whole.closed_ms.get(record.assignment_id, 0))
     unnamed = "its port" if row.spec.kind.has_own_network else "$SWARM_PORT"
     named = few([str(number) for number in numbers if number], 3)
     reason = f"replica {record.replica} does not listen on {f'port {named}' if named else unnamed}"

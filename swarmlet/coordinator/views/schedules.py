@@ -19,10 +19,10 @@ LATE_S: Final = 600
 
 
 class Setback(NamedTuple):
-    """What is wrong with a schedule, and since when."""
+    """What is wrong with a schedule, and since when, if that is known."""
 
     reason: str
-    since_ms: int
+    since_ms: int | None
 
 
 def last_failure(cluster: ClusterState, row: WorkloadRecord) -> Setback | None:
@@ -31,10 +31,11 @@ def last_failure(cluster: ClusterState, row: WorkloadRecord) -> Setback | None:
     failed = [*takewhile(lambda run: run.failed, finished)]
     if not failed:
         return None
-    streak = f" ({len(failed)} runs in a row have failed)" if len(failed) > 1 else ""
-    last = failed[0]
+    is_cut = bool(failed[-1].lost)  # the results before it are not kept
+    streak = f" ({'at least ' * is_cut}{len(failed)} runs in a row have failed)" if len(failed) > 1 else ""
+    last, since_ms = failed[0], None if is_cut else failed[-1].ended_ms
     reason = MEANINGS.get(last.exit_code or 0, last.reason) if is_offsite(row.spec) else last.reason
-    return Setback(f"the run of {run_name(last.due)}: {reason}{streak}", failed[-1].ended_ms)
+    return Setback(f"the run of {run_name(last.due)}: {reason}{streak}", since_ms)
 
 
 def missed_run(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> Setback | None:

@@ -8,7 +8,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import demand_of
-from swarmlet.coordinator.scheduling.daemons import why_left_out
+from swarmlet.coordinator.scheduling.daemons import combined_reason, unplaced_on, why_left_out
 from swarmlet.coordinator.scheduling.pending_reasons import Prospect, remedy
 from swarmlet.coordinator.scheduling.updates.application_order import may_be_withheld, why_withheld
 from swarmlet.coordinator.sealing.copied_values import masked
@@ -17,7 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
+from swarmlet.coordinator.state.replicas import HEARD_OF, is_live, was_in_place
 from swarmlet.coordinator.state.workload_status import (
     WorkloadStatus,
     has_failed_update,
@@ -58,9 +58,11 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         cluster.of_workload(workload.workload_id) if workload.stopping else (),
         {uid for uid, health in cluster.health.items() if health is Health.FAILING},
     )
+    if unplaced := unplaced_on(cluster, workload):
+        status = status._replace(unplaced=unplaced)
     if is_seeking(workload, cluster.whole.replicas(workload.workload_id)):
         status = status.because("")._replace(state=WorkloadState.STARTING, exit_code=None)
-    if status.state is WorkloadState.STARTING and not status.reason and cluster.is_disk_full():
+    if status.state is WorkloadState.STARTING and not status.reason and cluster.whole.is_disk_full():
         return status.because(f"the coordinator's disk is full: {NO_ROOM}")
     if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
         withheld = why_withheld(Dependencies(cluster, workload.spec.app), workload)
@@ -76,6 +78,13 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
     found = ((record, loss_on(cluster, workload, record.replica, record.node_uid)) for record in live)
     loss = next((loss for record, loss in found if loss and loss.node_uid == record.node_uid), None)
     return status if loss is None else status.because(why_lost(cluster, loss), Cause(code=LOST))
+
+
+def _shown_reason(status: WorkloadStatus, reason: str) -> str:
+    """Return a reason with the nodes that lack a daemon's replica, unless it is about those already."""
+    if not status.unplaced or status.state is WorkloadState.PENDING or status.cause.code == LOST:
+        return reason
+    return "; ".join(filter(None, (reason, combined_reason([*status.unplaced.values()]))))
 
 
 def _whole(cluster: ClusterState, record: WorkloadRecord | VersionRecord) -> WorkloadSpec:
@@ -109,8 +118,9 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         name=shown_name(cluster, workload.spec),
         state=status.state,
         since_ms=shown_since_ms(status),
-        reason=status.reason,
+        reason=_shown_reason(status, status.reason),
         wanted=workload.wanted,
+        unplaced=len(status.unplaced),
         running=status.running,
         exit_code=status.exit_code,
         created_ms=workload.created_ms,
@@ -160,7 +170,7 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
     updated = sum(
         (record := latest.get(number)) is not None
         and record.version == target.version
-        and is_in_place(record, target.spec, cluster.nodes.get(record.node_uid))
+        and was_in_place(record, target.spec)
         for number in workload.numbers
     )
     return UpdateView(
@@ -195,8 +205,9 @@ def workload_row(
         name=shown_name(cluster, spec),
         state=status.state,
         since_ms=shown_since_ms(status),
-        reason=status.reason or _why_taken_back(workload),
+        reason=_shown_reason(status, status.reason or _why_taken_back(workload)),
         wanted=workload.wanted,
+        unplaced=len(status.unplaced),
         running=status.running,
         spec=RunRow(spec.command, spec.image, spec.app, spec.mode, spec.restart),
         assignments=tuple(

@@ -17,7 +17,7 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, usage_error
-from swarmlet.model.brief_views import shown_state
+from swarmlet.model.brief_views import shown_state, shown_wanted
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
 from swarmlet.model.workload import privileges_of
@@ -120,7 +120,7 @@ def _pulls(item: WorkloadView) -> list[tuple[str, str]]:
 
 def _counts(item: WorkloadView) -> str:
     succeeded = f", {item.succeeded} succeeded" if item.succeeded else ""
-    return f"{item.running} of {item.wanted} running{succeeded}"
+    return f"{item.running} of {shown_wanted(item)} running{succeeded}"
 
 
 def _exit(item: WorkloadView) -> str:

@@ -16,6 +16,7 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.client.rollout import until_settled
 from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.model.brief_views import shown_wanted
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
@@ -44,7 +45,7 @@ def _follow(item: WorkloadView, args: argparse.Namespace, api: Api, render: Rend
         limit = None if args.timeout is None else float(length_of_time(args.timeout))
         item = until_settled(api, item, render, limit)
     version = item.update.good if item.update and item.update.opens_ms else item.version
-    render.out(f"{item.name}: {item.running} of {item.wanted} running, version {version}")
+    render.out(f"{item.name}: {item.running} of {shown_wanted(item)} running, version {version}")
     return Exit.DONE
 
 

@@ -30,9 +30,12 @@ def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     """Return the status of a workload; while it runs, the reason has ports and names that do not work."""
     cluster = services.cluster
     status = with_condition(cluster, row, current_status(cluster, row), services.clock.wall_ms())
-    if status.state is WorkloadState.RUNNING and not status.reason:
+    if status.state is WorkloadState.RUNNING and not (
+        status.condition or status.cause.kind or status.cause.code
+    ):
         why = why_names_fail(cluster, services.network, row, Names.FAILED)
-        status = status.because(why, Cause(CauseKind.NO_NAMES)) if why else status
+        reason = "; ".join(filter(None, (why, status.reason)))
+        status = status.because(reason, Cause(CauseKind.NO_NAMES)) if why else status
     unserved = services.publishing.unserved(row) if row.spec.ports else {}
     if not unserved or status.state is not WorkloadState.RUNNING:
         return status

@@ -8,7 +8,7 @@ import { liveReplicas, nodesOf, ownName, pageOf } from "./apps.js";
 import { Graph, SpanChoice, SPANS } from "./graph.js";
 import { Icon } from "./icon.js";
 import { useUsage } from "./usage.js";
-import { replicasOf, WorkState } from "./work.js";
+import { replicasOf, shownReplica, WorkState } from "./work.js";
 
 // Each replica's node is asked for its usage, so larger services show none.
 const MOST_MEASURED = 50;
@@ -37,7 +37,7 @@ function Service({ app, of: one, hasShell }) {
   return html`<tr><th scope="row"><a href="#/workloads/${one.workload_id}"><strong>${name}</strong></a></th>
     ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Node", few(nodesOf([one]), 2) || "–")}
     ${cell("Image", html`<code>${one.spec.image?.split("@")[0] || one.spec.command[0]}</code>`, "text")}
-    ${cell("Restarts", total(liveReplicas(one).map((replica) => replica.restarts)) ?? "–")}
+    ${cell("Restarts", total(liveReplicas(one).map((replica) => shownReplica(one, replica).restarts)) ?? "–")}
     ${cell("CPU", percent(total(shares)))}${cell("Memory", size(total(used.map(({ memory_mb: mb }) => mb * 1e6))))}
     <td class="actions"><a class="button" href="${pageOf(app, "logs")}?service=${encodeURIComponent(name)}" aria-label="Logs of ${name}">
         <${Icon} name="scroll-text" />Logs</a>

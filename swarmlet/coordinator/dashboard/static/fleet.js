@@ -76,7 +76,7 @@ function Totals({ apps, nodes, work }) {
   const measured = nodes.filter((node) => node.state !== "down" && node.cpu_permille !== null);
   const [cores, memory] = [sum(measured, (node) => node.cpu_cores), sum(measured, (node) => node.memory_total)];
   const [cpu, used] = [sum(measured, (node) => node.cpu_permille * node.cpu_cores) / cores, sum(measured, (node) => node.memory_used)];
-  const [running, wanted] = [sum(work, (one) => one.running), sum(work, (one) => (one.state === "scheduled" ? 0 : one.wanted))];
+  const [running, wanted] = [sum(work, (one) => one.running), sum(work, (one) => (one.state === "scheduled" ? 0 : one.wanted + (one.unplaced || 0)))];
   const tile = (icon, title, value, detail, permille) => html`<li key=${title} class="panel"><span class="quiet"><${Icon} name=${icon} />${title}</span>
     <p><strong>${value}</strong> <span class="quiet">${detail}</span></p><${Bar} permille=${permille} /></li>`;
   return html`<ul class="totals" aria-label="Totals">

@@ -21,7 +21,7 @@ export function stateOf(one) {
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
   if (one.state !== "running") return one.state;
   const isSilent = one.assignments.some((place) => place.state === "running" && place.node_state === "suspect");
-  if (isSilent || (lacks && one.running < one.wanted)) return "ailing";
+  if (isSilent || one.unplaced || (lacks && one.running < one.wanted)) return "ailing";
   if (one.update && one.update.phase !== "settled") return "updating";
   return one.wanted ? "running" : "idle";
 }
@@ -33,8 +33,15 @@ export const wholeName = ({ name, spec }) => (spec.app && !name.includes("/") ? 
 
 export const worstFirst = (a, b) => ORDER.indexOf(stateOf(a)) - ORDER.indexOf(stateOf(b)) || inOrder(wholeName(a), wholeName(b));
 
+/** Returns how many replicas people expect: a daemon also needs one on each node that cannot start it. */
+export const wantedOf = (one) => one.wanted + (one.unplaced || 0);
+
+/** Returns a replica for people: a node reports a schedule as preparing between its runs, and each run as a restart. */
+export const shownReplica = (one, place) =>
+  (modeOf(one) === "cron" ? { ...place, restarts: 0, state: place.state === "preparing" ? "scheduled" : place.state } : place);
+
 /** Returns how many replicas run or have succeeded; nothing for a schedule that rests. */
-export const replicasOf = (one) => (one.state === "scheduled" ? "" : `${one.running + one.succeeded}/${one.wanted}`);
+export const replicasOf = (one) => (one.state === "scheduled" ? "" : `${one.running + one.succeeded}/${wantedOf(one)}`);
 
 /** Returns the address of a link for this browser, which may know the coordinator by another name than the cluster does. */
 function addressOf({ url, any_host: isAnyHost }) {

@@ -14,7 +14,7 @@ import { Problems } from "./problems.js";
 import { useUsage } from "./usage.js";
 import { Versions } from "./versions.js";
 import { Why } from "./why.js";
-import { Links, modeOf, OVER, WorkState } from "./work.js";
+import { Links, modeOf, OVER, shownReplica, wantedOf, WorkState } from "./work.js";
 
 const SHOWN = 50;
 const PHASES = {
@@ -56,7 +56,7 @@ export function Workload({ path: [ref] }) {
     <div>${hasFailed && html`<h2>Failed update</h2><${VersionLogs} key=${`${one.update.failed} ${one.update.phase}`} id=${one.workload_id} version=${one.update.failed} />`}</div>
     <div>${one.assignments.length > 0 && html`<h2>Logs</h2>
       <div><${Logs} key=${one.workload_id} name=${one.name} sources=${[{ id: one.workload_id, replicas: one.wanted, nodes }]} /></div>
-      <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments} at=${at} hasShell=${isOperator} /></div>`}</div>
+      <h2>Replicas</h2><div><${Replicas} id=${one.workload_id} list=${one.assignments.map((place) => shownReplica(one, place))} at=${at} hasShell=${isOperator} /></div>`}</div>
     <div>${modeOf(one) !== "batch" && html`<${Usage} of=${[one]} />`}</div>
     <div><${Versions} of=${one} mayChange=${isOperator && !isOver} /></div>
     <div>${may("viewer", true) && html`<${History} key=${one.workload_id} id=${one.workload_id} />`}</div>
@@ -69,7 +69,7 @@ function summary(one) {
   if (one.state === "scheduled" && !one.down) return withLocalTimes(one.reason);
   const homes = [...new Set(one.assignments.filter((place) => stateOf(place) === "running").map((place) => place.node))];
   const where = homes.length ? ` on ${few(homes, 3)}` : "";
-  return `${one.running} of ${one.wanted} replicas running${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
+  return `${one.running} of ${wantedOf(one)} replicas running${where}${one.succeeded ? `, ${one.succeeded} succeeded` : ""}`;
 }
 
 /** Returns the state of a replica for people: its node and its health check count only while it runs. */

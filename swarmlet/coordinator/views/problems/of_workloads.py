@@ -6,9 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from swarmlet.coordinator.scheduling.daemons import combined_reason
 from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, was_in_place
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
 from swarmlet.coordinator.views.conditions import LISTEN_MS, Condition, counted_down, why_looping
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
@@ -18,9 +19,10 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase
+from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
+from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import ends_by_itself, is_service, keeps_running, served_ports
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
@@ -30,6 +32,9 @@ ON_NODE: Final = "on-node:"
 _QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
 #: The problems that a missing part of an application causes in the other parts.
 _KNOCK_ON: Final = frozenset({ProblemKind.WORK_DOWN, ProblemKind.WORK_AILING, ProblemKind.WORK_UNREACHABLE})
+#: The causes that come from nodes in contact, so that no outage explains them.
+_OF_PRESENT: Final = frozenset({CauseKind.NO_NAMES, CauseKind.NOT_LISTENING})
+_BLOCKED: Final = "The update of {} is blocked"
 _LOGS, _WHY = "see its logs:  stratoswarm logs", "stratoswarm why"
 
 
@@ -67,6 +72,22 @@ def of_addresses(
         )
 
 
+def of_unplaced(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, own: Sequence[Symptom | Stranded]
+) -> Iterator[Symptom | Stranded]:
+    """Yield what a daemon lacks on nodes that have no replica, unless its ``own`` symptoms say so."""
+    if not status.unplaced:
+        return
+    workload, key = _affected(cluster, row, status), f"unplaced:{row.workload_id}"
+    if away := frozenset(uid for uid in status.unplaced if cluster.nodes[uid].state in AWAY):
+        yield Stranded(workload, away)
+    is_reason = status.state is WorkloadState.PENDING or status.cause.code == LOST
+    is_told = is_reason and any(isinstance(one, Symptom) and one.cause == status.cause for one in own)
+    if not is_told and (reasons := [why for uid, why in status.unplaced.items() if uid not in away]):
+        detail, step = combined_reason(reasons), f"{_WHY} {workload.name}"
+        yield Symptom(key, ProblemKind.WORK_AILING, key, detail, step, workload=workload)
+
+
 def of_workload(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> Iterator[Symptom | Stranded]:
@@ -93,8 +114,9 @@ def of_workload(
     is_of_update = any(record.version == failed for record in current)
     trouble = _of_replicas(row, status, present, now_ms)
     trouble = trouble or (None if is_of_update else _of_condition(status))
-    is_told = away or status.condition == Condition.FAILING
+    is_told = (away and status.cause.kind not in _OF_PRESENT) or status.condition == Condition.FAILING
     trouble = trouble or (None if is_told else _of_waiting(row, status, now_ms))
+    trouble = trouble or _of_daemon(cluster, row, present, now_ms)
     if trouble is None:
         return
     key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
@@ -107,7 +129,9 @@ def of_workload(
         trouble.group or key,
         trouble.detail,
         f"{trouble.command} {workload.name}",
-        _onset_ms(trouble.cause, status, present, now_ms),
+        _waits_since_ms(row, status, present)
+        if trouble.kind is ProblemKind.WORK_WAITS
+        else _onset_ms(trouble.cause, status, present, now_ms),
         workload=workload,
         summary=trouble.summary.format(workload.name),
         cause=trouble.cause,
@@ -124,6 +148,19 @@ def _onset_ms(
         return min(began) or None
     is_unknown = status.state is WorkloadState.RUNNING or any(one.restarts for one in present)
     return cause.since_ms or (None if is_unknown else status.since_ms)
+
+
+def _waits_since_ms(
+    row: WorkloadRecord, status: WorkloadStatus, present: Sequence[AssignmentRecord]
+) -> int | None:
+    """Return since when the first replica waits, if that is known; the other replicas do not count."""
+    if not present:
+        return status.since_ms
+    waiting = [one for one in present if one.state not in ENDED_ITSELF and not was_in_place(one, row.spec)]
+    if status.state is WorkloadState.PENDING:
+        return min((one.state_since_ms for one in waiting if not is_live(one)), default=None)
+    first = min(waiting, key=lambda one: one.state_since_ms, default=None)
+    return None if first is None or first.restarts else first.state_since_ms
 
 
 def is_starting(status: WorkloadStatus, now_ms: int) -> bool:
@@ -152,7 +189,8 @@ def with_outages(cluster: ClusterState, found: Sequence[Symptom | Stranded]) -> 
 
 
 def _affected(cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus) -> AffectedWorkload:
-    return AffectedWorkload(row.workload_id, shown_name(cluster, row.spec), status.running, row.wanted)
+    wanted = row.wanted + len(status.unplaced)
+    return AffectedWorkload(row.workload_id, shown_name(cluster, row.spec), status.running, wanted)
 
 
 def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
@@ -257,6 +295,24 @@ def _of_condition(status: WorkloadStatus) -> _Trouble | None:
     return None
 
 
+def _of_daemon(
+    cluster: ClusterState, row: WorkloadRecord, present: Sequence[AssignmentRecord], now_ms: int
+) -> _Trouble | None:
+    """Return a daemon's trouble on one node, which outages and restarts of other nodes must not hide."""
+    if row.spec.mode is not Mode.DAEMON:
+        return None
+    if row.rollout.active and row.rollout.obstacle in {Obstacle.NO_FIT, Obstacle.TROUBLE}:
+        return _Trouble(ProblemKind.WORK_AILING, row.rollout.why, _WHY, summary=_BLOCKED)
+    for record in present:
+        spec, node = cluster.version(row.workload_id, record.version).spec, cluster.nodes.get(record.node_uid)
+        if node is None or not is_live(record) or record.stop or was_in_place(record, spec):
+            continue
+        if now_ms - max(record.state_since_ms, node.state_since_ms) > START_MS:
+            detail = f"replica {record.replica} on {node.name}: {record.reason or 'still starting'}"
+            return _Trouble(ProblemKind.WORK_WAITS, detail, _WHY, cause_of(record))
+    return None
+
+
 def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Trouble | None:
     """Return the trouble of a workload that waits, or of which its node or its update says something."""
     is_old = now_ms - status.since_ms > START_MS
@@ -274,5 +330,5 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     if status.cause.kind == CauseKind.NO_NAMES:
         summary = "{} cannot reach other services"
         return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary, status.reason)
-    summary = "The update of {} is blocked" if row.rollout.obstacle else ""
+    summary = _BLOCKED if row.rollout.obstacle else ""
     return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary)

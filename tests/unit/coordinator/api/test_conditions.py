@@ -227,6 +227,32 @@ async def deploy(client: Client, *workloads: dict, app: str = "shop") -> list[st
     return [item["workload_id"] for item in made["items"]]
 
 
+async def test_a_node_that_is_down_does_not_hide_names_that_fail_on_another(tmp_path) -> None:
+    async with cluster(tmp_path, "pi", "nas") as client:
+        (workload_id,) = await deploy(client, {**SERVICE, "name": "web", "mode": "daemon"})
+        for key in await replicas(client, workload_id, 2):
+            await observe(client, key, State.RUNNING)
+        await turn(client, client.uids[1:], NodeState.DOWN)
+        client.services.network.put_report(client.uids[0], NetworkReport(workload_id, names=Names.FAILED))
+        assert await summaries(client) == ["nas is down", "web cannot reach other services"]
+
+
+async def test_a_failed_update_keeps_its_time_while_it_is_rolled_back(tmp_path, later) -> None:
+    web = {**SERVICE, "name": "web", "mode": "daemon", "update": {"healthy_for_s": 0}}
+    async with cluster(tmp_path) as client:
+        state, (workload_id,) = client.parts.cluster, await deploy(client, web)
+        await observe(client, old := (await replicas(client, workload_id))[0], State.RUNNING)
+        await deploy(client, {**web, "command": ["other"]})
+        await client.parts.until(lambda: state.assignments[old].stop)
+        await observe(client, old, State.STOPPED)
+        await observe(client, (await replicas(client, workload_id, version=2))[0], State.FAILED, exit_code=1)
+        (again,) = await replicas(client, workload_id)
+        later(600)
+        await observe(client, again, State.RUNNING)
+        await client.parts.until(lambda: not state.workloads[workload_id].rollout.active)
+        assert await minutes_so_far(client) == 10
+
+
 async def test_names_that_do_not_work_on_a_node_are_a_problem_until_they_do(tmp_path) -> None:
     async with cluster(tmp_path) as client:
         (workload_id,) = await deploy(client, {**SERVICE, "name": "web"})
