@@ -12,7 +12,6 @@ import itertools
 import marshal
 import operator
 import os
-import re
 import sys
 import typing
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
@@ -98,6 +97,8 @@ class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return marshal.loads, (marshalled(value),)
         if (shared := _SHARED_GENERATORS.get(type(value).__name__)) and value is _attribute(*shared):
             return getattr, (sys.modules[shared[0]], shared[1])
+        if value is os.environ:  # a copy would take all secrets in it to the nodes
+            return getattr, (os, "environ")
         if type(value) is WeakKeyDictionary:  # ``functools.singledispatch`` has one
             return WeakKeyDictionary, (dict(value),)
         if isinstance(value, _CACHED) and _is_local(value):  # the copy begins with an empty cache
@@ -216,10 +217,9 @@ class Pickler(_Values):
         }
         if own is _attribute(MAIN, "__dict__"):
             used.pop("__file__", None)  # a worker has its own
-            named = sorted(text_lookups.names_for(function, used.values()) - used.keys())
+            known = self._notes.sent if self._notes.has_versions else ()
+            named = sorted(text_lookups.names_for(function, used.values(), known) - used.keys())
             used |= {name: own[name] for name in named if can_send(own[name])}
-            if lookups.any_name or (lookups.expressions and "pandas" in sys.modules):
-                used |= self._of_expressions(own, used)
             wanted = {*map(id, registries.subclasses() if lookups.subclasses else ())}
             for name, value in [*own.items()] if lookups.any_name or wanted else ():
                 if (id(value) in wanted or (lookups.any_name and _is_users(name, value))) and can_send(
@@ -231,16 +231,6 @@ class Pickler(_Values):
             if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
                 used[name] = None
         return {name: (self._version(value), self._as_path(name, value)) for name, value in used.items()}
-
-    def _of_expressions(self, own: Mapping[str, object], used: Mapping[str, object]) -> dict[str, object]:
-        """Return the globals that other globals name behind an ``@``, and all that workers may have already.
-
-        An expression from an input may name any of the latter, so none of them may be out of date.
-        """
-        texts = (text for one in used.values() for text in (one, *parts_of(one)) if type(text) is str)
-        names = {name for text in texts for name in re.findall(r"(?<!\w)@(\w+)", text)}
-        names |= self._notes.sent if self._notes.has_versions else set()
-        return {name: own[name] for name in sorted(names & own.keys() - used.keys()) if can_send(own[name])}
 
     def _version(self, value: object) -> bytes:
         if not self._notes.has_versions:

@@ -1,11 +1,11 @@
-"""Finds the globals that a library will look up for a function: those in a model's formula, or in SQL."""
+"""Finds the globals that a library will look up for a function: in a formula, an expression or SQL."""
 
 from __future__ import annotations
 
 import functools
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
 from types import CodeType, FunctionType
 from typing import Final
 
@@ -29,17 +29,29 @@ _OF_ANY_FORMULA: Final = frozenset({
 _LONGEST_TEXT: Final = 100_000
 
 
-def names_for(function: FunctionType, used: Iterable[object]) -> set[str]:
-    """Return the globals that the texts of a function, or of the globals that it has ``used``, may mean."""
-    code, own = function.__code__, function.__globals__
+def names_for(function: FunctionType, used: Collection[object], known: Iterable[str]) -> set[str]:
+    """Return the globals that the strings of a function, or of the globals that it has ``used``, may mean.
+
+    Workers may have the ``known`` globals already. A pandas expression from an input may name any of them, so
+    none may be out of date.
+    """
+    code, names = function.__code__, set[str]()
+    lookups = bytecode.lookups_of(code)
+    if lookups.any_name or (lookups.expressions and "pandas" in sys.modules):
+        names.update(known, _matches(r"(?<!\w)@(\w+)", used))
     with_formulas = _calls(code, _FORMULA_CALLS, _FORMULA_LIBRARIES)
-    if not with_formulas and not _calls(code, _QUERY_CALLS, _QUERY_LIBRARIES):
-        return set()
-    constants = (constant for one in bytecode.codes_in(code) for constant in one.co_consts)
-    parts = (part for value in (*constants, *used, *parts_of(function)) for part in (value, *parts_of(value)))
-    texts = (part for part in parts if type(part) is str and part is not function.__doc__)
-    words = {word for text in texts for word in re.findall(r"\b[^\W_]\w*", text[:_LONGEST_TEXT])}
-    return words.union(_OF_ANY_FORMULA if with_formulas else ()).intersection(own) - {"In", "Out"}
+    if with_formulas or _calls(code, _QUERY_CALLS, _QUERY_LIBRARIES):
+        constants = (constant for one in bytecode.codes_in(code) for constant in one.co_consts)
+        values = (one for one in (*constants, *used, *parts_of(function)) if one is not function.__doc__)
+        words = {*_matches(r"\b[^\W_]\w*", values)} - {"In", "Out"}
+        names.update(words, _OF_ANY_FORMULA if with_formulas else ())
+    return names & function.__globals__.keys()
+
+
+def _matches(pattern: str, values: Iterable[object]) -> Iterator[str]:
+    """Yield the matches in the strings among some values and their first parts."""
+    texts = (part for value in values for part in (value, *parts_of(value)) if type(part) is str)
+    return (match for text in texts for match in re.findall(pattern, text[:_LONGEST_TEXT]))
 
 
 def _calls(code: CodeType, calls: frozenset[str], libraries: frozenset[str]) -> bool:
