@@ -16,16 +16,20 @@ from distributed.core import Status, rpc
 from distributed.deploy import Cluster
 from distributed.objects import SchedulerInfo
 from msgspec.structs import replace
+from tornado.ioloop import PeriodicCallback
 
 from swarmlet.client.api import Api
 from swarmlet.client.arguments import AnyPath, as_lines, checked
+from swarmlet.client.environment import imports
+from swarmlet.client.functions.differences import Differences, Edits
+from swarmlet.client.functions.places import places_of
 from swarmlet.client.keywords import ProcessFields
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program
 from swarmlet.dask.dashboard import Dashboard
 from swarmlet.dask.failures import Trouble, firewall_hint, not_started
-from swarmlet.dask.request import layout_of, worker_request
+from swarmlet.dask.request import layout_of, scheduler_node, worker_request
 from swarmlet.dask.workloads import DaskWorkload, DaskWorkloads
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.address import parse_address
@@ -34,6 +38,8 @@ _MEMORY: Final = "1g"
 #: Below the ports that Linux gives to outgoing connections and Kubernetes to services.
 _PORTS: Final = range(20000, 30000)
 _PAUSE_S: Final = 0.05
+#: Milliseconds between two looks for edited files.
+_EDITS_MS: Final = 1000
 #: Seconds for one try to connect to the scheduler; the coordinator holds a connection for five.
 _CONNECT_S: Final = 8.0
 
@@ -85,10 +91,14 @@ class SwarmCluster(Cluster):
         request = replace(
             request, env={**request.env, node_program.CERTIFICATE: certificate, node_program.KEY: key}
         )
-        hosts = [*dict.fromkeys(parse_address(text).host for text in self._api.cluster.get().endpoints)]
+        view, places = self._api.cluster.get(), places_of(fields.get("files"), needs_layout=True)
+        hosts = [*dict.fromkeys(parse_address(text).host for text in view.endpoints)]
+        self._local_nodes = {name for group in nodes for name in group.nodes if name in view.local_nodes}
+        self._differences = Differences(places, self._reporter.warn)
+        self._edits = Edits([*places.listed, *imports.own_paths()], "SwarmCluster", self._reporter.warn)
         limit = (request.resources.memory_mb or 0) * 10**6
         self._settings = node_program.Settings(
-            hosts, threads=threads, memory=limit, dashboard=dashboard, layout=layout_of(fields.get("files"))
+            hosts, threads=threads, memory=limit, dashboard=dashboard, layout=layout_of(places)
         )
         self._workloads = DaskWorkloads(self._api, request, self._settings, ports)
         self._ports = ports
@@ -160,7 +170,9 @@ class SwarmCluster(Cluster):
         """Submit the scheduler and the workers, which start side by side; wait for them."""
         self._starting, self.status = asyncio.current_task(), Status.starting
         until = time.monotonic() + timeout_s
-        scheduler = await asyncio.to_thread(self._workloads.start_scheduler)
+        # All connections pass the coordinator's machine anyway, so a scheduler there adds no way to fail.
+        node = await asyncio.to_thread(scheduler_node, self._api, self._local_nodes)
+        scheduler = await asyncio.to_thread(self._workloads.start_scheduler, node)
         self._scheduler = scheduler
         self._watch(scheduler)
         address = await asyncio.to_thread(self._address_of, scheduler.port)
@@ -169,6 +181,7 @@ class SwarmCluster(Cluster):
         while not await _answers(address, arguments, scheduler):
             self._raise_failure(until, timeout_s, [scheduler])
         self.scheduler_comm = rpc(address, connection_args=arguments)
+        self.periodic_callbacks["edits"] = PeriodicCallback(self._edits.check, _EDITS_MS)
         await self._start()
         if self._settings.dashboard:
             self._dashboard = Dashboard(address, arguments)
@@ -255,6 +268,8 @@ class SwarmCluster(Cluster):
             name = self.scheduler_info["workers"].pop(msg, {}).get("name")
             if name in self.workers:
                 self.workers[name].lease.look_soon()
+        elif op == node_program.FINDINGS:
+            self._differences.check(msg.encode())
         else:
             super()._update_worker_status(op, msg)
 

@@ -15,6 +15,7 @@ import socket
 import sys
 import time
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any, Final, NamedTuple, NoReturn
 
 import dask
@@ -33,6 +34,11 @@ DASHBOARD: Final = "swarmlet_dashboard"
 #: The name on nodes of ``client/functions/worker/project.py``, and the arguments of its ``arrange``.
 PROJECT: Final = "_swarmlet_project"
 Layout = tuple[dict[str, str], str, list[str]]
+#: The name on nodes of ``client/functions/worker/watch.py``, and the operation that passes its findings on.
+WATCH: Final = "_swarmlet_watch"
+FINDINGS: Final = "swarmlet_findings"
+#: A file with the client's time zone: its name on the first line, and then its data.
+ZONE: Final = "_swarmlet_zone"
 #: Exit codes, which the client explains.
 UNREACHABLE: Final = 68
 OUT_OF_MEMORY: Final = 71
@@ -177,11 +183,37 @@ def _warn_of_missing_modules(scheduler: Any) -> None:
     scheduler.report = report_and_warn
 
 
+def _pass_findings_on(scheduler: Any) -> None:
+    """Send the findings of workers to the ``SwarmCluster``, which follows the workers' status."""
+
+    def pass_on(body: str, **_sender: Any) -> None:
+        with contextlib.suppress(KeyError, OSError):  # it is not connected
+            scheduler.plugins["worker-status"].bcomm.send([FINDINGS, body])
+
+    scheduler.stream_handlers[FINDINGS] = pass_on
+
+
+def _watch_tasks(settings: Settings) -> Any:
+    """Add the next step to the errors of tasks that miss a file, and return a ``Watch`` for this worker."""
+    watch, describe = importlib.import_module(WATCH), distributed.worker.error_message
+
+    def error_message(failure: BaseException, *args: Any, **kwargs: Any) -> Any:
+        if advice := watch.advice_for(failure):
+            failure.add_note(f"next: {advice}")
+        return describe(failure, *args, **kwargs)
+
+    distributed.worker.error_message = error_message
+    home = Path(str(watch.__file__)).resolve().parent
+    top = home / importlib.import_module(PROJECT).TREE if settings.layout else home
+    return watch.Watch(str(home), str(top), distributed.warn)
+
+
 async def _run_scheduler(settings: Settings, **listening: Any) -> None:
     _compare_only_shared_packages()
     scheduler = distributed.Scheduler(dashboard=settings.dashboard, **listening)
     scheduler.http_server.stop()  # every program of the node could open that port
     _warn_of_missing_modules(scheduler)
+    _pass_findings_on(scheduler)
 
     async def serve_dashboard(comm: Any) -> Any:
         near, far = socket.socketpair()
@@ -204,9 +236,16 @@ async def _run_scheduler(settings: Settings, **listening: Any) -> None:
 
 async def _run_worker(settings: Settings, **listening: Any) -> None:
     published = address_of(settings.hosts[0], settings.port)
+    tasks = _watch_tasks(settings)
 
     class Worker(distributed.Worker):
         address = published  # shuffles and actors give this to others, whatever ``contact_address`` is
+
+        async def execute(self, *args: Any, **kwargs: Any) -> Any:
+            outcome = await super().execute(*args, **kwargs)
+            if tasks.is_due() and (findings := await asyncio.to_thread(tasks.findings)):
+                self.batched_send({"op": FINDINGS, "body": json.dumps(findings)})
+            return outcome
 
     worker = Worker(
         address_of(settings.hosts[0], settings.scheduler_port),
@@ -257,14 +296,20 @@ def _exit(code: int, message: str) -> NoReturn:
     os._exit(code)
 
 
+def _look_like_the_client(layout: Layout | None) -> None:
+    """Take the client's time zone, and the layout of its project."""
+    project = importlib.import_module(PROJECT)
+    zone, _, zone_file = Path(ZONE).read_bytes().partition(b"\n")
+    project.use_zone(zone.decode(), zone_file)
+    if layout:
+        project.arrange(*layout)
+        os.chdir(f"{project.TREE}/{layout[1]}")
+
+
 async def _main(settings: Settings) -> None:
     security = security_of(os.environ.pop(CERTIFICATE), os.environ.pop(KEY))
     dask.config.update_defaults({"distributed": {"scheduler": {"no-workers-timeout": "10 minutes"}}})
-    project = importlib.import_module(PROJECT)
-    project.watch_searches(distributed.warn)
-    if settings.layout:
-        project.arrange(*settings.layout)
-        os.chdir(f"{project.TREE}/{settings.layout[1]}")
+    _look_like_the_client(settings.layout)
     _use_reachable_host(settings)
     await (_run_worker if settings.name else _run_scheduler)(
         settings,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 import warnings
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,18 +20,22 @@ from swarmlet.client.environment.preparation import (
     prepare,
     python_request,
 )
-from swarmlet.client.functions.places import places_of
-from swarmlet.client.functions.worker import project
+from swarmlet.client.functions.places import Places
+from swarmlet.client.functions.session import time_zone
+from swarmlet.client.functions.worker import project, watch
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import from_bytes
 from swarmlet.dask import node_program
 from swarmlet.dask.failures import no_room, not_started
 from swarmlet.errors import usage_error
+from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.workload import OnPartition, RestartPolicy
 
 #: The name of ``node_program.py`` on nodes.
 PROGRAM: Final = "_swarmlet_dask.py"
 _LEAST_MB: Final = 100
+#: The free memory that the coordinator's machine needs to be preferred for the scheduler.
+_SCHEDULER_BYTES: Final = 500 * 10**6
 #: Fields of a deploy file that make a workload a Dask worker, or something else.
 _RESERVED: Final = frozenset({
     "command", "deadline", "image", "kind", "mode", "name", "on_partition", "parallel", "port", "ports",
@@ -103,10 +107,19 @@ def worker_request(
     return prepare(api, request, _environment(requirements, reporter, bokeh=bokeh), reporter)
 
 
-def layout_of(files: object) -> node_program.Layout | None:
+def layout_of(places: Places) -> node_program.Layout | None:
     """Return where the ``files`` and the program's modules are in its project; ``None`` without files."""
-    places = places_of(files, needs_layout=True)
     return (dict(places.links()), places.start, places.import_folders()) if places.start else None
+
+
+def scheduler_node(api: Api, candidates: Collection[str]) -> str:
+    """Return a node among some that is ready and has memory for the scheduler; empty if there is none."""
+    for node in api.nodes.list().items if candidates else ():
+        is_ready = node.state is NodeState.READY and node.availability is Availability.ACTIVE
+        free = (node.memory_total or 0) - (node.memory_used or 0)
+        if node.name in candidates and is_ready and free >= _SCHEDULER_BYTES:
+            return node.name
+    return ""
 
 
 def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, bokeh: bool) -> Environment:
@@ -117,10 +130,16 @@ def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, boke
     named = {installed.name_of(line) for line in own.requirements}
     of_dask = installed.pinned(installed.providers([*always, *(["bokeh"] if bokeh else [])]))
     further = (line for line in of_dask if installed.name_of(line) not in named)
-    program = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM)
-    layout = from_bytes(Path(project.__file__).read_bytes(), f"{node_program.PROJECT}.py")
+    sources = {
+        PROGRAM: node_program,
+        f"{node_program.PROJECT}.py": project,
+        f"{node_program.WATCH}.py": watch,
+    }
+    files = [from_bytes(Path(str(one.__file__)).read_bytes(), name) for name, one in sources.items()]
+    zone, zone_file = time_zone()
+    files.append(from_bytes(f"{zone}\n".encode() + zone_file, node_program.ZONE))
     return own._replace(
-        requirements=(*own.requirements, *further), files=(*own.files, program, layout), imported=frozenset()
+        requirements=(*own.requirements, *further), files=(*own.files, *files), imported=frozenset()
     )
 
 

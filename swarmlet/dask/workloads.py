@@ -23,6 +23,8 @@ from swarmlet.model.workload_requests import SubmitRequest
 
 #: The most ports that are tried for one workload.
 _TRIES: Final = 100
+#: Seconds for a stopped scheduler to give up its name and port.
+_REPLACING_S: Final = 30
 
 
 class DaskWorkload:
@@ -34,19 +36,45 @@ class DaskWorkload:
         on_trouble: Called by the lease's thread with each new reason.
     """
 
-    def __init__(self, api: Api, request: SubmitRequest, port: int, ports: range) -> None:
+    def __init__(self, api: Api, request: SubmitRequest, port: int, ports: range, node: str) -> None:
+        """Submit it. If a ``node`` is given, it stays there for as long as that node can run it."""
+        request = replace(request, ports=(Port(publish=port),))
+        self._api = api
+        self._stopped = threading.Event()
+        self._unpinned = request if node else None
         self._ports = ports
         self._current: Trouble | None = None
         self.name = request.name
         self.port = port
         self.trouble: Trouble | None = None
         self.on_trouble: Callable[[Trouble], None] = lambda _trouble: None
-        self.lease = LeasedWorkload(api, replace(request, ports=(Port(publish=port),)), self._renewed)
+        pinned = replace(request, constraints=(*request.constraints, f"name=={node}")) if node else request
+        self.lease = LeasedWorkload(api, pinned, self._renewed)
 
     @property
     def is_waiting(self) -> bool:
         """Whether it waits for a node now."""
         return self._current is not None and self._current.is_waiting
+
+    def stop(self) -> None:
+        """Stop it, and report nothing more."""
+        self.on_trouble = lambda _trouble: None
+        self._stopped.set()
+        self.lease.stop()
+
+    def _replace_with(self, request: SubmitRequest) -> Trouble | None:
+        """Stop the workload, and submit another one as soon as its name and port are free."""
+        self.lease.stop()
+        for _ in range(_REPLACING_S):
+            try:
+                self.lease = LeasedWorkload(self._api, request, self._renewed)
+            except SwarmletError:
+                if self._stopped.wait(1):
+                    break
+            else:
+                (self.lease.stop if self._stopped.is_set() else self.lease.start)()
+                return None
+        return Trouble(f"{self.name} cannot move to another node", "start a new SwarmCluster")
 
     def _renewed(self) -> None:
         lease, before = self.lease, self._current
@@ -57,6 +85,9 @@ class DaskWorkload:
             self._current = Trouble(detail, "start a new SwarmCluster")
         else:
             self._current = trouble_of(lease.view, self._ports)
+        if self._unpinned is not None and not lease.is_over and (self.is_waiting or lease.view.down):
+            request, self._unpinned = self._unpinned, None
+            self._current = self._replace_with(request)
         if self._current is not None and self._current != before:
             self.trouble = self._current
             self.on_trouble(self._current)
@@ -83,10 +114,10 @@ class DaskWorkloads:
         self._is_closed = False
         self.name = f"dask-{secrets.token_hex(3)}"
 
-    def start_scheduler(self) -> DaskWorkload:
-        """Submit the scheduler, which gets none of the workers' resources."""
+    def start_scheduler(self, node: str) -> DaskWorkload:
+        """Submit the scheduler, preferably to ``node``. It gets none of the workers' resources."""
         request = replace(self._request, resources=Resources(), volumes=(), devices=())
-        scheduler = self._start("scheduler", request)
+        scheduler = self._start("scheduler", request, node)
         self._settings = self._settings._replace(scheduler_port=scheduler.port)
         return scheduler
 
@@ -96,8 +127,7 @@ class DaskWorkloads:
 
     def stop(self, workload: DaskWorkload) -> None:
         """Stop one workload."""
-        workload.on_trouble = lambda _trouble: None
-        workload.lease.stop()
+        workload.stop()
         self._running.discard(workload)
 
     def close(self) -> None:
@@ -107,7 +137,7 @@ class DaskWorkloads:
         for workload in tuple(self._running):
             self.stop(workload)
 
-    def _start(self, role: str, request: SubmitRequest) -> DaskWorkload:
+    def _start(self, role: str, request: SubmitRequest, node: str = "") -> DaskWorkload:
         """Submit a workload at a random free port.
 
         Raises:
@@ -117,7 +147,7 @@ class DaskWorkloads:
             if self._is_closed:
                 raise not_started("this SwarmCluster is closed", "create a new SwarmCluster")
             for port in random.sample(self._ports, min(len(self._ports), _TRIES)):
-                if workload := self._submit(role, request, port):
+                if workload := self._submit(role, request, port, node):
                     self._running.add(workload)
                     workload.lease.start()
                     return workload
@@ -130,14 +160,14 @@ class DaskWorkloads:
             "scheduler",
         )
 
-    def _submit(self, role: str, request: SubmitRequest, port: int) -> DaskWorkload | None:
+    def _submit(self, role: str, request: SubmitRequest, port: int, node: str) -> DaskWorkload | None:
         """Submit a workload; return ``None`` if another workload or program has the port."""
         name = f"{self.name}-{role}-{next(self._numbers[role])}"
         own = {"scheduler_port": port} if role == "scheduler" else {"name": name}
         settings = self._settings._asdict() | own | {"port": port}
         request = replace(request, name=name, command=(*request.command, json.dumps(settings)))
         try:
-            workload = DaskWorkload(self._api, request, port, self._ports)
+            workload = DaskWorkload(self._api, request, port, self._ports, node)
         except SwarmletError as refusal:
             if refusal.code != Code.PORT_PUBLISHED:
                 raise

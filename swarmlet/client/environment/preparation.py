@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -116,7 +117,7 @@ def _editable_modules(found: Iterable[Distribution]) -> set[str]:
 def main_file() -> Path | None:
     """Return the user's script; ``None`` in a notebook, or under an installed program such as pytest."""
     file = getattr(sys.modules.get("__main__"), "__file__", None)
-    path = Path(file).absolute() if isinstance(file, str) else Path()
+    path = Path(os.path.abspath(file) if isinstance(file, str) else "")  # noqa: PTH100 - it removes ".."
     is_installed = "site-packages" in path.parts or path.parent == Path(sys.executable).parent
     return path if path.is_file() and not is_installed else None
 

@@ -178,6 +178,8 @@ class Connection:
         kind, body = wire.receive(self._stream)
         if kind == Kind.DIED:
             raise DiedError(death_of(int(body) if re.fullmatch(rb"-?\d{1,3}", body) else 1))
+        if kind == Kind.FINDINGS and self._processes:
+            next(reversed(self._processes)).differences.check(body)
         if kind in self._begun:
             self._print(kind, body)
         return body if kind == Kind.RESULTS else None

@@ -36,6 +36,7 @@ def each(
     began, session = time.monotonic(), Session(options, keeps_zone=True)
     function = function_of(work, session.notes)
     environment = environment_of(function.modules, options.requirements, pools.reporter)
+    session.note_modules(environment)
     prepared = worker_request(pools.api, options, environment, Mode.DAEMON, pools.reporter)
     names = {name for group in prepared.nodes for name in group.nodes}
     states = {node.name: node.state for node in pools.api.nodes.list().items if node.name in names}

@@ -6,7 +6,6 @@ import builtins
 import contextlib
 import json
 import linecache
-import os
 import pickle
 import re
 import signal
@@ -16,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from swarmlet.client.environment import imports
 from swarmlet.client.exceptions import RemoteTracebackError
 from swarmlet.client.functions import worker_archive
-from swarmlet.client.functions.worker import wire
+from swarmlet.client.functions.worker import watch, wire
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import Cause, CauseKind, Why
 
@@ -117,22 +116,35 @@ def _exception(body: memoryview, subject: str, source: Source) -> Exception:
 def _advice(failure: Exception, traceback: str) -> str:
     """Return what helps against an exception that comes of a difference between this machine and a node."""
     if isinstance(failure, ModuleNotFoundError):
-        if imports.resolve([failure.name or ""]).own:
-            return (
-                f"{failure.name} is your own module: import it with an import statement, so that it is sent "
-                "to the nodes"
-            )
-        return "list all packages that the function needs:  requirements=[...]"
+        return _for_module(failure.name or "")
+    if isinstance(failure, ImportError):  # pandas raises its own error for an optional dependency
+        missing = re.findall(r"No module named '(\w+)'", traceback)
+        return _for_module(next(filter(imports.is_here, missing), missing[0])) if missing else ""
     if isinstance(failure, MemoryError):
         return f"the worker is out of memory; {MORE_MEMORY}"
-    if isinstance(failure, FileNotFoundError):
-        way = ", at paths relative to your working directory" * os.path.isabs(str(failure.filename))  # noqa: PTH117
-        return f"the node has only the local files that you list in  files=[...]{way}"
+    if isinstance(failure, OSError):
+        return watch.advice_for(failure)
     name = str(failure.args[0]).strip("'") if isinstance(failure, KeyError) and failure.args else ""
     way = (
         f'environment variables are not sent to the nodes: pass  env={{"{name}": ...}},  or use  secret_env='
     )
     return way if name and _OF_ENVIRONMENT.search(traceback) else ""
+
+
+def _for_module(name: str) -> str:
+    """Return how to get a missing module to the nodes."""
+    needed = imports.resolve([name])
+    if needed.own:
+        return (
+            f"{name} is your own module: import it with an import statement, so that it is sent to the nodes"
+        )
+    listing = "list all packages that the function needs:  requirements=[...]"
+    if name in needed.installed:
+        return (
+            f"{name} is installed on this machine, but was not sent: add  import {name}  to your function, "
+            f"or {listing}"
+        )
+    return listing
 
 
 def _with_source(frame: re.Match[str]) -> str:

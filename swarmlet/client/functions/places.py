@@ -113,7 +113,7 @@ def parts_of(value: Any) -> list[object]:
 
 def places_of(files: object, *, needs_layout: bool = False) -> Places:
     """Return the places for the argument ``files``; one that names its own targets lists nothing."""
-    script, here = script_path(), Path.cwd()
+    script, here = main_file(), Path.cwd()
     folders = (here,) if script is None or script.is_relative_to(here) else (here, script.parent)
     if isinstance(files, Mapping):
         return Places(folders)
@@ -134,12 +134,6 @@ def places_of(files: object, *, needs_layout: bool = False) -> Places:
         if needs_layout or not is_flat:
             return Places((top,), listed, project, here.relative_to(top).as_posix(), modules)
     return Places(folders, listed, project)
-
-
-def script_path() -> Path | None:
-    """Return the user's script without ``..`` in its path."""
-    script = main_file()
-    return script and _absolute(script)
 
 
 def _absolute(path: PurePath) -> Path:

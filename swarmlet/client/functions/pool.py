@@ -24,7 +24,6 @@ from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker import wire
-from swarmlet.client.log_reporter import logger
 from swarmlet.errors import SwarmletError
 from swarmlet.model.causes import Why, cause_of
 from swarmlet.model.requests import ScaleRequest
@@ -261,8 +260,7 @@ class Pool:
             self.on_full()
         if now - self._connected > _WARN_S and view.reason and not self._is_warned:
             self._is_warned = True
-            TERMINAL.progress("")
-            logger.warning("%s is %s", view.name, start_faults.status(view))
+            TERMINAL.warn(f"{view.name} is {start_faults.status(view)}")
 
     # ---- one replica; each has a thread
 

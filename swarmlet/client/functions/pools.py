@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
-from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from swarmlet.client.api import Api
 from swarmlet.client.environment.imports import Loaded
 from swarmlet.client.environment.preparation import Environment, environment_of
 from swarmlet.client.environment.script_needs import warn_of_lacking
+from swarmlet.client.functions.differences import Edits
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
@@ -22,6 +24,10 @@ from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker_request import worker_request
 from swarmlet.client.reporter import Reporter
 from swarmlet.model.spec import Mode
+
+#: Seconds after which a program without a line of progress is told why it waits.
+_SLOW_S: Final = 5.0
+_SLOW: Final = "preparing packages and files for the nodes; the first time, this can take a few minutes"
 
 
 class Pools:
@@ -118,6 +124,7 @@ class Submitter:
         self._shows = shows
         self._modules = options.initializer.modules if options.initializer else frozenset[str]()
         self._loaded = Loaded(())
+        self._edits = Edits((), "executor", TERMINAL.warn)
         self._job: Job | None = None
         self._pausing = threading.RLock()
         self._pool_of: WeakKeyDictionary[Job, Pool] = WeakKeyDictionary()
@@ -155,14 +162,13 @@ class Submitter:
             raise self.pool.failure
         is_known = modules <= self._modules and not self._loaded.has_changed()
         if self.pool is not None and not self.pool.is_closed and is_known:
+            self._edits.check()
             return self.pool
         modules = {*modules, *self._modules}
-        try:
+        with self._preparing():
             environment = environment_of(modules, self._options.requirements, self._reporter)
+            self.session.note_modules(environment)
             pool = self._pools.get(self._options, environment, expected, self._reporter, self.pool)
-        finally:
-            if self._shows:
-                TERMINAL.progress("")
         self._modules, self._loaded = (
             frozenset(modules),
             Loaded((one.request.path for one in environment.files), pool.modules),
@@ -170,8 +176,25 @@ class Submitter:
         if pool is not self.pool:
             self._leave()
             self.pool = pool
-            pool.keepers.update([self] if self._options.is_executor else [])
+            if self._options.is_executor:
+                pool.keepers.add(self)
+                self._edits = Edits(self._options.places.listed, "executor", TERMINAL.warn)
+        else:
+            self._edits.check()
         return pool
+
+    @contextlib.contextmanager
+    def _preparing(self) -> Iterator[None]:
+        """Tell the user of a long preparation, if no line of progress does."""
+        notice = threading.Timer(_SLOW_S, self._reporter.warn, [_SLOW])
+        if not self._shows:
+            notice.start()
+        try:
+            yield
+        finally:
+            notice.cancel()
+            if self._shows:
+                TERMINAL.progress("")
 
     def pause(self, *, is_paused: bool) -> None:
         """Hold back new calls of the last job, or let them go on; its results may follow those of others."""

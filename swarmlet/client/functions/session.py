@@ -8,9 +8,13 @@ import os
 import sys
 from pathlib import Path
 
+from swarmlet.client.environment.preparation import Environment, main_file
+from swarmlet.client.functions.differences import Differences
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.pickler import Notes
-from swarmlet.client.functions.places import Places, script_path
+from swarmlet.client.functions.places import Places
+from swarmlet.client.functions.terminal import TERMINAL
+from swarmlet.client.functions.worker import library_options
 from swarmlet.client.functions.worker.surroundings import Surroundings
 
 _NUMBERS = itertools.count()
@@ -24,6 +28,7 @@ class Session:
         number: Its name for workers.
         notes: For pickling its functions and arguments.
         surroundings: What its processes take from this program.
+        differences: Warns of what its calls find different on the nodes.
         is_open: Whether more calls may come.
     """
 
@@ -35,13 +40,19 @@ class Session:
             self.notes.originals.update(options.initializer.originals)
             self.notes.of_initializer = options.initializer.objects
         self.notes.originals.update((str(folder), folder) for folder in options.places.folders)
-        zone = ("", b"") if keeps_zone else _time_zone()
+        zone = ("", b"") if keeps_zone else time_zone()
         self.surroundings = _surroundings(options.places, *zone)
+        self.differences = Differences(options.places, TERMINAL.warn)
         self.is_open = True
+
+    def note_modules(self, environment: Environment) -> None:
+        """Note the values in the program's own modules, to compare them with those on the workers."""
+        packages = {file.request.path.partition("/")[0].removesuffix(".py") for file in environment.files}
+        self.surroundings["own_modules"] = self.differences.note_modules(packages - {"swarmlet"})
 
 
 def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
-    script = script_path()
+    script = main_file()
     handlers, known = logging.root.handlers, [*logging.root.manager.loggerDict.items()]
     levels = {name: one.level for name, one in known if isinstance(one, logging.Logger) and one.level}
     return Surroundings(
@@ -57,10 +68,12 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         log_levels={"": logging.root.level, **levels},
         time_zone=zone,
         zone_file=zone_file.hex(),
+        options=library_options.read(),
+        own_modules=[],
     )
 
 
-def _time_zone() -> tuple[str, bytes]:
+def time_zone() -> tuple[str, bytes]:
     """Return the value of ``TZ`` for this program's time zone, and its file. Windows has neither."""
     given = os.environ.get("TZ", "").removeprefix(":")
     path = Path("/usr/share/zoneinfo", given or "/etc/localtime")

@@ -7,6 +7,8 @@ import shutil
 import sys
 import threading
 
+from swarmlet.client.log_reporter import logger
+
 
 class Terminal:
     """Keeps the line of progress apart from all other output. A stream that fails is ignored."""
@@ -22,6 +24,11 @@ class Terminal:
             self.progress("")
             _write(lines, is_error=is_error)
             self.progress(line)
+
+    def warn(self, text: str) -> None:
+        """Remove the line of progress, and log a warning."""
+        self.progress("")
+        logger.warning(text)
 
     def progress(self, text: str) -> None:
         """Replace the line of progress; an empty text removes it."""

@@ -188,3 +188,67 @@ def test_tasks_find_files_where_the_project_has_them(run: Run, tmp_path: Path) -
     found, warning = run(FROM_A_NOTEBOOK)
     assert found == "(['t.csv'], ['../data/t.csv'], ['data/t.csv'])"
     assert "../other does not exist on the node" in warning
+
+
+DIFFERENCES = """
+import logging, logging.handlers, os, pathlib, queue, time
+from swarmlet.dask import SwarmCluster
+import prices
+
+logging.getLogger("swarmlet.client").addHandler(logging.handlers.QueueHandler(warned := queue.Queue()))
+os.environ.update(TZ="Asia/Tokyo", SCALE="10")
+client = SwarmCluster(1, memory="300m", dashboard=False).get_client()
+client.submit(lambda: (os.getenv("SCALE"), pathlib.Path("out.csv").touch())).result()
+print(client.submit(lambda: time.localtime(0).tm_hour).result())
+print(*client.submit(open, os.path.abspath("main.py")).exception().__notes__)
+pathlib.Path("prices.py").write_text("TAX = 20")
+print(*sorted(warned.get(timeout=30).message.partition(",")[0] for _ in range(3)), sep="\\n")
+"""
+
+
+def test_tasks_have_the_time_zone_and_other_differences_are_named(run: Run, tmp_path: Path) -> None:
+    write(tmp_path, {"prices.py": "TAX = 7"})
+    for line in installed.pinned(["distributed"]):
+        pack_installed(installed.name_of(line), tmp_path)
+    assert [line.partition(",")[0] for line in run(DIFFERENCES)] == [
+        "9",
+        "next: the node has only the local files that you list in  files=[...]",
+        f"{tmp_path}/prices.py has changed",
+        "your code read the environment variable SCALE",
+        "your code wrote 'out.csv' on a node",
+    ]
+
+
+LOSING_THE_SCHEDULER = """
+import logging, os, sys, time
+from swarmlet.client import Swarm
+from swarmlet.dask import SwarmCluster
+from swarmlet.model.requests import AvailabilityRequest
+
+logging.disable()
+cluster, api = SwarmCluster(0, memory="300m", dashboard=False), Swarm().api
+def scheduler():
+    return api.workloads.get(f"{cluster.name}-scheduler-0")
+print(*scheduler().spec.constraints)
+if sys.argv[1] == "drained":
+    api.nodes.set_availability("drained", AvailabilityRequest(availability="draining"))
+else:
+    os.kill(int(sys.argv[2]), 9)
+until = time.monotonic() + 60
+while not any(one.node == "pi" and one.state == "running" for one in scheduler().assignments):
+    assert time.monotonic() < until, scheduler()
+    time.sleep(0.5)
+cluster.scale(1)
+print(cluster.get_client().submit(abs, -3).result())
+"""
+
+
+@pytest.mark.parametrize("node", ["drained", "killed"])
+def test_the_scheduler_starts_on_the_coordinators_machine_and_moves_when_that_node_is_lost(
+    world: World, run: Run, tmp_path: Path, node: str
+) -> None:
+    for line in installed.pinned(["distributed"]):
+        pack_installed(installed.name_of(line), tmp_path)
+    agent = world.device(node, token=world.token())  # all are local, and the first by name is chosen
+    world.wait_state(node, "ready")
+    assert run(LOSING_THE_SCHEDULER, node, str(agent.process.pid)) == [f"name=={node}", "3"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import pickle
 import sys
 import time
@@ -10,7 +11,9 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from . import answers, definitions, wire
+from .imported import Imported
 from .pieces import Pieces
+from .watch import Watch
 from .wire import Form, Kind
 
 #: Seconds after which the calls of a chunk that have not begun go back to the client.
@@ -40,9 +43,12 @@ class Loader(pickle.Unpickler):
 class Caller:
     """Answers the frames of one session."""
 
-    def __init__(self, stream: wire.Stream, pieces: Pieces, *, is_json: bool) -> None:
+    def __init__(
+        self, stream: wire.Stream, pieces: Pieces, watch: Watch, imported: Imported, *, is_json: bool
+    ) -> None:
         self._stream = stream
         self._pieces = pieces
+        self._watch, self._imported = watch, imported
         self._is_json = is_json
         self._function: Callable[..., object] | None = None
         self._pickled: Sequence[wire.Bytes] = ()
@@ -64,6 +70,10 @@ class Caller:
             for output in (sys.stdout, sys.stderr):
                 with contextlib.suppress(Exception):  # the function may have closed or replaced it
                     output.flush()
+            if kind == Kind.INITIALIZE:
+                self._watch.accept_files()  # such as a model that it has downloaded
+            elif findings := self._watch.findings() + self._imported.findings():
+                wire.send(self._stream, Kind.FINDINGS, [json.dumps(findings).encode()])
             wire.send(self._stream, Kind.RESULTS, parts)
         return kind != Kind.PAUSE
 

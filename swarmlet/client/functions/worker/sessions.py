@@ -17,8 +17,10 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import NoReturn, TypedDict
 
-from . import calls, packages, surroundings, wire
+from . import calls, packages, project, surroundings, wire
+from .imported import Imported
 from .pieces import Pieces
+from .watch import Watch
 from .wire import Kind
 
 
@@ -97,7 +99,8 @@ def serve(connection: socket.socket) -> None:
         for number in processes.keys() - {request["number"], *request["others"]}:
             processes.pop(number).end()
         if request["number"] not in processes:
-            surroundings.use_zone(request["surroundings"])  # first, since libraries read it at their import
+            zone, file = request["surroundings"]["time_zone"], request["surroundings"]["zone_file"]
+            project.use_zone(zone, bytes.fromhex(file))  # first, since libraries read it at their import
             _import(libraries)
             processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request))  # noqa: B023
         outcome = processes[request["number"]].turn()
@@ -109,8 +112,11 @@ def serve(connection: socket.socket) -> None:
 
 def _work(line: _Stream, stream: _Stream, pieces: Pieces, request: Request) -> NoReturn:
     before, environment, home = {*sys.modules}, dict(os.environ), os.getcwd()  # noqa: PTH109 - slow to import
-    surroundings.take(request["surroundings"])
-    caller = calls.Caller(stream, pieces, is_json=request["is_json"])
+    surroundings.take(given := request["surroundings"])
+    top = f"{home}/{project.TREE}" if given["start"] else home
+    watch = Watch(home, top, lambda text: sys.stderr.write(f"warning: {text}\n"))
+    imported = Imported(given["options"], given["own_modules"])
+    caller = calls.Caller(stream, pieces, watch, imported, is_json=request["is_json"])
     while True:
         wire.receive(line)
         caller.serve()

@@ -6,15 +6,11 @@ import contextlib
 import logging
 import os
 import sys
-import time
 from collections.abc import Mapping
 from importlib.machinery import ModuleSpec
 from typing import TypedDict
 
 from . import definitions, project
-
-#: Whether the user has chosen a time zone for the workers, with ``env``.
-_HAS_ZONE = "TZ" in os.environ
 
 
 class Surroundings(TypedDict):
@@ -33,6 +29,8 @@ class Surroundings(TypedDict):
         log_levels: The levels that loggers were given.
         time_zone: Its value for ``TZ``; empty to keep the time zone of the node.
         zone_file: The file of that zone in hex, if it has one; a node may have no such files.
+        options: The options that it has set in libraries.
+        own_modules: Its own modules, whose values it compares with those on the worker.
     """
 
     package: str
@@ -47,6 +45,8 @@ class Surroundings(TypedDict):
     log_levels: dict[str, int]
     time_zone: str
     zone_file: str
+    options: dict[str, dict[str, object]]
+    own_modules: list[str]
 
 
 def take(given: Surroundings) -> None:
@@ -54,7 +54,6 @@ def take(given: Surroundings) -> None:
     for path, modified in given["times"].items():
         with contextlib.suppress(OSError):  # the upload has left it out
             os.utime(path, ns=(modified, modified))
-    project.watch_searches(lambda text: sys.stderr.write(f"warning: {text}\n"))
     if given["start"]:
         project.arrange(given["links"], given["start"], given["import_folders"])
         os.chdir(project.TREE)
@@ -82,19 +81,6 @@ def take(given: Surroundings) -> None:
     for name in own & sys.stdlib_module_names:
         sys.modules.pop(name, None)  # the worker has imported the standard one
     _seed()
-
-
-def use_zone(given: Surroundings) -> None:
-    """Use the client's time zone: by its name if the node knows that, else from a copy of its file."""
-    name, file = given["time_zone"], bytes.fromhex(given["zone_file"])
-    if not name or _HAS_ZONE:
-        return
-    if file and not os.path.isfile(f"/usr/share/zoneinfo/{name}"):  # noqa: PTH113 - pathlib is slow to import
-        name = os.path.abspath(f".zone-{hash(file):x}")  # noqa: PTH100 - as above
-        with contextlib.suppress(FileExistsError), open(name, "xb") as copy:  # noqa: PTH123 - as above
-            copy.write(file)
-    os.environ["TZ"] = name
-    time.tzset()
 
 
 def _is_module(name: str) -> bool:

@@ -57,6 +57,7 @@ class Kind(enum.IntEnum):
     PING = enum.auto()
     DIED = enum.auto()  # the exit code of the process that called the function, negative for a signal
     PACKAGES = enum.auto()  # before the first session: further packages (``packages.py``)
+    FINDINGS = enum.auto()  # before results: JSON with what may differ from the client (``watch.py``)
 
 
 class Form:

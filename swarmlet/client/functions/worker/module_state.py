@@ -1,0 +1,76 @@
+"""Makes checksums of the simple values in a module, so that the client can compare a worker's with its own.
+
+The values themselves are never sent: a module may have read a secret, or a fact about its machine.
+"""
+
+from __future__ import annotations
+
+import binascii
+import contextlib
+import enum
+import os
+from collections.abc import Iterator
+from types import FunctionType, ModuleType, NoneType
+from typing import Any, Final
+
+#: Values of these modules are described by their ``str``.
+_PRINTABLE: Final = frozenset({"datetime", "decimal", "fractions", "re"})
+_NAMESPACES: Final = frozenset({"Namespace", "SimpleNamespace"})
+#: The most parts of one value, and the most characters of one string, that are compared.
+_MOST_PARTS, _LONGEST = 300, 10_000
+
+
+def checksums(module: ModuleType) -> dict[str, str]:
+    """Return a checksum for each simple value in a module, its classes and their instances, by full name."""
+    found = {}
+    for name, value in _attributes(module, module.__name__, module.__name__.partition(".")[0], depth=3):
+        with contextlib.suppress(Exception):  # the user's own objects
+            if words := [*_words(value)]:
+                found[name] = str(binascii.crc32(ascii(words).encode()))
+    return found
+
+
+def _attributes(holder: object, prefix: str, package: str, depth: int) -> Iterator[tuple[str, object]]:
+    """Yield the attributes of an object, and those of the package's own classes and objects among them."""
+    with contextlib.suppress(Exception):  # an object without attributes
+        for name, value in [*vars(holder).items()]:
+            if name.startswith("__") or ("cache" in name.lower() and issubclass(type(value), dict)):
+                continue
+            yield f"{prefix}.{name}", value
+            kind = value if issubclass(type(value), type) else type(value)
+            is_own = kind.__module__.partition(".")[0] == package or type(value).__name__ in _NAMESPACES
+            if is_own and depth > 1 and not issubclass(kind, enum.Enum):
+                yield from _attributes(value, f"{prefix}.{name}", package, depth - 1)
+
+
+def _words(value: object) -> Iterator[str]:
+    """Yield a description of a value that is the same on all machines; nothing unless it is simple."""
+    parts: list[Any] = [value]
+    for part in parts:
+        kind = type(part)
+        if issubclass(kind, dict | list | tuple | set | frozenset):
+            yield f"{len(part)} items"
+            if len(parts) + len(part) > _MOST_PARTS:
+                continue
+            if issubclass(kind, set | frozenset):
+                yield from sorted(map(_word, part))
+            elif issubclass(kind, dict):
+                parts += sorted(part.items(), key=lambda item: _word(item[0]))
+            else:
+                parts += part
+        elif word := _word(part):
+            yield word
+
+
+def _word(value: Any) -> str:
+    kind = type(value)
+    if issubclass(kind, float):
+        return f"{value:.12g}"  # the last digits may depend on the machine
+    if issubclass(kind, NoneType | int | enum.Enum) or kind.__module__ in _PRINTABLE:
+        return str(value)
+    if issubclass(kind, str) or kind.__module__.startswith("pathlib"):
+        text = str(value)[:_LONGEST]
+        return "a path" if os.path.isabs(text) or text[:1] == "/" else repr(text.replace("\\", "/"))  # noqa: PTH117 - any string
+    if kind.__module__ == "numpy" and getattr(value, "shape", None) == ():
+        return _word(value.item())
+    return value.__code__.co_qualname if kind is FunctionType else ""
