@@ -83,7 +83,10 @@ def document(
         domain = PUBLIC if journey.reach == "front-proxy" else DOMAIN
         entry |= {"domain": domain} if journey.has_domain else {"ports": [{"publish": PORT, **port}]}
     is_together = journey.has_containers and journey.layout in {"one-node", "pinned"}
-    return {"app": NAME, "workloads": workloads, **({"together": True} if is_together else {})}
+    shared: dict[str, Any] = {"together": True} if is_together else {}
+    if journey.action == "restore-after-failure":  # each version has another schedule, and none comes due
+        shared["backup"] = {"schedule": f"{version} 4 29 2 *", "folder": "backups"}
+    return {"app": NAME, "workloads": workloads, **shared}
 
 
 def _store(journey: Journey, version: int, mode: str, *, is_whole: bool) -> dict[str, Any]:
@@ -99,6 +102,8 @@ def _store(journey: Journey, version: int, mode: str, *, is_whole: bool) -> dict
         "update": {"deadline": f"{DEADLINE_S}s"},
         **({} if journey.user == "restricted" else {"secret_env": {"PASSWORD": SECRET_NAME}}),
     }
+    if mode == "misspelt":
+        store["command"][0] = "/bin/busybocks"
     if journey.has_containers:
         host = {"host": {"privileged": True}} if journey.work == "privileged" else {}
         store["container"] = {"directory": "/tmp", **host}

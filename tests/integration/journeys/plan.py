@@ -8,7 +8,8 @@ from typing import NamedTuple
 import covertable
 
 BAD_UPDATES = ("exits-at-once", "exits-later", "never-listens", "turns-unhealthy", "setup-fails")
-RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "restore-offsite", "recover")
+RESTORES = ("restore-file", "restore-folder", "restore-elsewhere", "restore-as", "restore-offsite",
+            "restore-after-failure", "recover")  # fmt: skip
 DIMENSIONS = {
     "work": ("container", "process", "script", "schedule", "setup", "privileged"),
     "layout": ("one-node", "spread", "pinned", "two-replicas"),
@@ -17,7 +18,7 @@ DIMENSIONS = {
     "user": ("local-admin", "admin", "operator", "restricted"),
     "front": ("cli", "library", "dashboard", "kubectl"),
     "action": ("deploy", "update", *BAD_UPDATES, "roll-back", "scale", "stop-start", *RESTORES, "migrate",
-               "use-shared", "remove"),
+               "use-shared", "remove", "fix-first-deploy"),
     "event": ("no-event", "agent-killed", "engine-restarted", "pruned", "node-lost", "coordinator-restarted",
               "upgrade"),
 }  # fmt: skip
@@ -69,15 +70,17 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "only a Compose file has a volume for a path": (
         ("use-shared",), (*PROCESSES, "kubectl", "no-data", "file", "host-folder", "two-replicas")),
     "nobody shares a folder on a lost node": (("use-shared",), ("node-lost",)),
-    "a scheduled run fails in one way": (("schedule",), BAD_UPDATES[1:]),
+    "a scheduled run fails in one way": (("schedule",), (*BAD_UPDATES[1:], "restore-after-failure")),
     "a pasted file brings no script along": (("script",), ("dashboard",)),
     "only a lost node is recovered": (("recover",), sorted({*DIMENSIONS["event"]} - {"node-lost"})),
     "a page uploads a file in the browser's own tests": (("dashboard",), ("restore-file",)),
     "only the command line fetches off-site copies": (("dashboard", "library"), ("restore-offsite",)),
     "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
     "a manifest has no such keys": (("kubectl",), NEW),
+    "the last release keeps the name for the failed service": (("upgrade",), ("fix-first-deploy",)),
     "the last release has neither": (("upgrade",), NEW),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
+    "a pod is tried again for ever": (("kubectl",), ("fix-first-deploy",)),
     "the browser's own tests remove whole apps": (("dashboard",), ("remove",)),
 }  # fmt: skip
 

@@ -31,6 +31,7 @@ FIXED = [
     "setup,pinned,volume,name,operator,dashboard,turns-unhealthy,agent-killed",
     "setup,pinned,volume,port,admin,cli,recover,node-lost",
     "setup,one-node,volume,port,operator,cli,setup-fails,coordinator-restarted",
+    "setup,one-node,volume,name,admin,cli,restore-after-failure,no-event",
     "container,two-replicas,file,name,admin,kubectl,update,engine-restarted",
     "process,spread,volume,name,local-admin,cli,restore-folder,upgrade",
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",
@@ -39,6 +40,7 @@ FIXED = [
     "privileged,pinned,volume,front-proxy,admin,library,restore-elsewhere,engine-restarted",
     "container,one-node,volume,port,admin,cli,use-shared,upgrade",
     "process,pinned,volume,port,operator,cli,remove,no-event",
+    "process,one-node,volume,name,admin,cli,fix-first-deploy,no-event",
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.
 EXPECTED: list[tuple[set[str], str, str]] = []
@@ -86,7 +88,7 @@ def complaints(journey: Journey, outcome: Outcome) -> str:
 
 def generated_with(values: set[str]) -> list[Journey]:
     """Return the first generated journeys with some values, and without a bad update that would hide them."""
-    others = {*BAD_UPDATES, *NEW} - values
+    others = {*BAD_UPDATES, *NEW, "restore-after-failure", "fix-first-deploy"} - values
     found = (one for seed in count() for one in _cover(seed) if values <= {*one} and others.isdisjoint(one))
     return [*islice(found, 4 if "pruned" in values else 2)]  # that fault shows three times in four
 

@@ -45,6 +45,8 @@ class _Trip:
     def go(self) -> None:
         journey, cluster = self._journey, self._cluster
         cluster.add_node("right")
+        if journey.action == "fix-first-deploy":
+            cluster.command("deploy", self._file(1, "misspelt", is_whole=False), is_admin=True)
         if journey.layout in {"spread", "two-replicas"}:
             cluster.admin("deploy", self._file(is_whole=False))
             cluster.add_node("left")
@@ -257,6 +259,10 @@ class _Trip:
             self._home.wait_state("right", "down", 90)
         elif action == "restore-offsite":
             self._fetch_offsite()
+        elif action == "restore-after-failure":
+            began = time.monotonic()
+            self._update_badly("setup-fails" if self._journey.work == "setup" else "exits-at-once")
+            self._timeline.bad_updates.append((began, time.monotonic()))
         is_done = self._try(*(("recover", "right") if action == "recover" else ("restore", app.NAME)), *node)
         self._lost = (self._lost[0], time.monotonic()) if is_done and action != "restore-as" else (0, 0)
         if is_done and action == "restore-as":
