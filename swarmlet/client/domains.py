@@ -12,7 +12,7 @@ from swarmlet.client.deploy import image_fetch
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error, usage_error
-from swarmlet.model import coordinator_paths
+from swarmlet.model import coordinator_paths, proxy_workload
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 from swarmlet.model.people import DashboardRequest
@@ -43,6 +43,8 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     request = request_for(options, before, node)
     if home in {"", node.name}:
         _fetch_image(api, request(node.name), reporter)
+        if options.leave_volumes:
+            _forget_lost_certificates(api)
     elif options.leave_volumes:
         change, *_ = api.deployments.apply(request(node.name)).items
         api.workloads.migrate(change.workload_id, MigrateRequest(node=node.name, leave_volumes=True))
@@ -121,6 +123,13 @@ def _usual_node(api: Api) -> str:
 
 def _without_certificates(node: str) -> str:
     return f"stratoswarm domains on {node} --leave-volumes  requests new certificates"
+
+
+def _forget_lost_certificates(api: Api) -> None:
+    """Let the proxy start empty on a node that has lost its disk."""
+    for volume in api.volumes.list().items:
+        if volume.lost and volume.app == proxy_workload.APP:
+            api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)
 
 
 def _fetch_image(api: Api, request: DeployRequest, reporter: Reporter) -> None:

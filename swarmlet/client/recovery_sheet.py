@@ -23,39 +23,48 @@ _INSTRUCTIONS: Final = """\
 # Keep this file away from the cluster's machines. Without it nobody can restore the off-site copies.
 # With it anybody can read and delete them.
 #
-# If all machines are lost, install restic (0.17 or newer) and stratoswarm on a new one. Put this file
-# into an empty folder there, as recovery.txt, and run these commands in that folder, in one shell.
+# If the coordinator is lost, install Docker, restic (0.17 or newer) and stratoswarm on a new machine.
+# Put this file into a new folder there, such as /srv/recovery, as recovery.txt. Run these commands in
+# that folder, in one root shell (sudo -s).
 #
 # 1. Download the backups and any other folders that were copied:
 #
 #      . ./recovery.txt
 {downloads}
 #
-# 2. Restore the cluster, with its secrets and users, start it, and share the folders again:
+# 2. Restore the cluster, with its secrets and users, and start it. To start it at every boot too, use
+#    --at-boot in place of --detach:
 #
 #      (umask 077; printf '%s\\n' "${passphrase}" >passphrase.txt)
 #      newest=$(ls {folder}/{cluster}-*.tar | tail -n 1)
 #      stratoswarm cluster restore "$newest" --passphrase-file passphrase.txt
 #      rm passphrase.txt
 #      stratoswarm up --detach
+#
+#    Nodes that survived reconnect. If one does not, stratoswarm problems -o wide says what to do.
+#    Apps that you updated after the last copy return to their earlier versions: deploy them again.
+#    To add new machines: stratoswarm cluster create-join-token --allow docker,root
+#
+# 3. If the node that shared the copied folders is lost too, share them here:
+#
 {moves}#      swarmlet share {shared}
 #
-# 3. If you have more new machines, join them: stratoswarm cluster create-join-token --allow docker
-#    prints the command.
-#
-# 4. Restore each app from its newest file in {folder}. Replace APP by its name, and NODE by one
-#    that is ready in the list:
+# 4. Restore each app whose node is lost. Skip apps on nodes that survived: their data is newer than
+#    the backup. Replace APP with the app's name, and NODE with a node that is ready in the list:
 #
 #      stratoswarm nodes ls
 #      stratoswarm volume restore "$(ls {folder}/APP-????????T*Z.tar | tail -n 1)" --to NODE --replace
 #
 #    If an app mounts a folder that was not copied, its node has to share that one too.
 #
-# 5. Turn the copies on again. Replace NODE by this machine's name in that list:
+# 5. If the proxy for your domains was on a lost machine, point their DNS records at its new node, and
+#    run: stratoswarm domains on NODE --leave-volumes
+#
+# 6. Turn the copies on again. Replace NODE with the node that shares {folder} now:
 #
 #      stratoswarm offsite on "$RESTIC_REPOSITORY" --node NODE {options}
 #
-# 6. Remove each lost node with: stratoswarm nodes rm NODE
+# 7. Remove each lost node with stratoswarm nodes rm NODE, and check stratoswarm problems.
 #
 # For earlier copies, list them with restic snapshots, and put an id in place of "latest" in step 1.
 

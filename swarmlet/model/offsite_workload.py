@@ -24,6 +24,8 @@ from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 
 #: The name of the copying workload in its application.
 NAME: Final = "offsite"
+#: The names of the tasks that run restic once.
+OPEN_TASK, DOWNLOAD_TASK = f"{OFFSITE_APP}-open", f"{OFFSITE_APP}-get"
 IMAGE: Final = "docker.io/restic/restic:0.18.1"
 #: The secret with the passphrase of the cluster's backup. No workload can name a secret with a slash.
 PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
@@ -171,7 +173,7 @@ def open_task(request: OffsiteRequest, cluster_id: str, node_uid: str) -> Submit
     """Return the task that creates a repository, or opens it and fetches what the folder lacks."""
     folder = Folder(request.folder, f"{DATA}/{request.folder}", read_only=False)
     env = request.variables | {"CLUSTER": cluster_id, "FOLDER": folder.path, "RESTIC_CACHE_DIR": _TASK_CACHE}
-    task = _restic(f"{OFFSITE_APP}-open", _OPEN, request.image or IMAGE, env, [f"id=={node_uid}"])
+    task = _restic(OPEN_TASK, _OPEN, request.image or IMAGE, env, [f"id=={node_uid}"])
     return replace(task, folders=(folder,))
 
 
@@ -179,7 +181,7 @@ def download_task(copier: WorkloadSpec, app: str, before: str) -> SubmitRequest:
     """Return the task that brings the last backup of an application before a time back into its folder."""
     folder = replace((copier.folders or ())[0], read_only=False)
     asked = {"FOLDER": folder.path, "WANTED": app, "BEFORE": before, "RESTIC_CACHE_DIR": _TASK_CACHE}
-    task = _restic(f"{OFFSITE_APP}-get", _GET, copier.image or IMAGE, copier.env | asked, copier.constraints)
+    task = _restic(DOWNLOAD_TASK, _GET, copier.image or IMAGE, copier.env | asked, copier.constraints)
     return replace(task, folders=(folder,))
 
 

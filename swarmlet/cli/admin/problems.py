@@ -56,6 +56,8 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             f"next: if {name} will not come back, restore its apps on other nodes:  stratoswarm nodes"
             f" recover {name}"
         )
+    if args.output == "table" and any(one.next_step and not one.recoverable for one in listed.items):
+        render.say("to see what to do about each problem:  stratoswarm problems -o wide")
     return Exit.DONE
 
 

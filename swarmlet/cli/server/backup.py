@@ -181,9 +181,10 @@ def _about(made_ms: int, now_ms: int) -> Iterator[str]:
         " even if the coordinator has a new address on their network"
     )
     yield (
-        "workloads started since the backup will stop, and those stopped since then will run again:"
+        "- workloads started since the backup will stop, and those stopped since then will run again:"
         " stratoswarm ps"
     )
+    yield "- apps that you updated since the backup return to their earlier versions: deploy them again"
     if now_ms - made_ms > GOSSIPED_MS:
         forgotten = f"{instant(made_ms)} and {instant(now_ms - GOSSIPED_MS)}"
         yield f"- nodes that you removed between {forgotten} are members again: stratoswarm nodes rm NAME"

@@ -67,6 +67,13 @@ def losses(cluster: ClusterState) -> Iterator[Loss]:
         yield from (found | {loss.node_uid: loss for loss in more if loss is not None}).values()
 
 
+def is_replaced(cluster: ClusterState, loss: Loss) -> bool:
+    """Return whether another node has the data of a lost copy, as after a move that a restore forgot."""
+    key = loss.volume.key
+    is_newer = any(copy.used_ms > loss.volume.used_ms for copy in _present(cluster, key).values())
+    return is_newer and not is_of_daemon(cluster, key) and _loss_of_key(cluster, key) is None
+
+
 def outdated_with(cluster: ClusterState, node: NodeRecord, volume: Kept) -> list[str]:
     """Return the removed nodes whose copies of a volume are forgotten when that on ``node`` is removed."""
     copies = cluster.homes.copies(volume.key)

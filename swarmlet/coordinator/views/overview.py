@@ -11,7 +11,7 @@ from swarmlet import __version__
 from swarmlet.clock import Clock
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.lost_volumes import error_of, losses
+from swarmlet.coordinator.state.lost_volumes import error_of, is_replaced, losses
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
@@ -91,9 +91,11 @@ def _first(notes: Iterable[str]) -> list[str]:
 
 
 def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
-    """Yield a note for each lost volume, but for the cache of the off-site copies."""
+    """Yield a note for each lost volume, except replaced copies and the cache of the off-site copies."""
     caches = {cluster.workloads[key].spec.name for key in cluster.names.of_app(OFFSITE_APP)}
-    for loss in (loss for loss in losses(cluster) if loss.volume.workload not in caches):
+    for loss in losses(cluster):
+        if loss.volume.workload in caches or is_replaced(cluster, loss):
+            continue
         volume, failure = loss.volume, error_of(cluster, loss)
         key = f"volume:{loss.node_uid}:{volume.workload}:{volume.replica}:{volume.name}"
         yield Note(key, str(failure), step=f" {failure.next}")

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet.model.offsite_workload import IMAGE
+from tests.integration.asking import requested
 from tests.integration.data.offsite import KEYS, estate_in
 from tests.integration.data.test_backups import says
 from tests.integration.harness import eventually
@@ -104,6 +105,9 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
 
         # The folder's node is lost, and the copies go on from a new one that starts empty.
         estate.destroy("nas")
+        variables = {"RESTIC_REPOSITORY": estate.url, "RESTIC_PASSWORD": "unused"}
+        interrupted = {"folder": "backups", "variables": variables, "passphrase": "x" * 16}
+        assert requested(home.cluster_dir, "POST", "/v1/offsite/repository", interrupted)[0] == "taken"
         shutil.rmtree(folder)
         folder.mkdir()
         estate.join("box", SWARM_FOLDERS=folders)

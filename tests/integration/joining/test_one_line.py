@@ -346,7 +346,7 @@ def test_a_source_that_holds_every_place_keeps_out_neither_devices_nor_nodes(
         for _ in range(2 * MOST_CONNECTIONS):
             peer = socket.create_connection(("127.0.0.1", cluster.port), source_address=("127.0.0.9", 0))
             held.enter_context(peer).sendall(hello)
-        eventually(lambda: cluster.ask("/v1/cluster")["stats"]["downloads_crowded_out"])
+        eventually(lambda: (view := cluster.ask("/v1/cluster")) and view["stats"]["downloads_crowded_out"])
         assert device.paste(made["lines"]["curl"]).returncode == 0
         cluster.device("node", token=cluster.token())
         cluster.wait_state("node", "ready")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import time
 
 from msgspec.structs import replace
@@ -22,7 +23,7 @@ from swarmlet.coordinator.transfers.destinations import lenders_of, offsite_warn
 from swarmlet.errors import invalid_request
 from swarmlet.model import offsite_workload
 from swarmlet.model.backups import FetchRequest
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.offsite import (
     MEANINGS,
     OFFSITE_APP,
@@ -50,10 +51,10 @@ async def status(context: Context) -> OffsiteView:
     )
     node = copying_node(cluster, row)
     failure = (MEANINGS.get(last.exit_code or 0) or last.reason) if last and last.failed else ""
-    if node is None or node.state is not NodeState.READY:
-        failure = (
-            f"{node.name} is {node.state.in_words}" if node else "the node that made the copies was removed"
-        )
+    if node is None or node.state in PAST:
+        failure = "the node that made the copies was removed"
+    elif node.state is not NodeState.READY:
+        failure = f"{node.name} is {node.state.in_words}"
     return OffsiteView(
         on=True,
         repository=without_password(spec.env.get(REPOSITORY, "")),
@@ -70,6 +71,7 @@ async def status(context: Context) -> OffsiteView:
 async def prepare(context: Context, request: OffsiteRequest) -> WorkloadView:
     """Create the task that opens the repository, or creates it; copies never create one."""
     cluster_id, node = context.services.cluster.cluster.cluster_id, _node_for(context, request)
+    await _remove_stranded_tasks(context)
     return await submissions.submit(context, offsite_workload.open_task(request, cluster_id, node.node_uid))
 
 
@@ -110,6 +112,16 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
     return await submissions.submit(
         context, offsite_workload.download_task(cluster.whole_spec(row.workload_id), request.app, before)
     )
+
+
+async def _remove_stranded_tasks(context: Context) -> None:
+    """Remove restic's tasks on a lost node: they keep their names, and a restored cluster may have some."""
+    cluster = context.services.cluster
+    for name in (offsite_workload.OPEN_TASK, offsite_workload.DOWNLOAD_TASK):
+        rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
+        nodes = [copying_node(cluster, row) for row in rows if not row.stopping]
+        if any(node is None or node.state is not NodeState.READY for node in nodes):
+            await app_lifecycle.remove(dataclasses.replace(context, key=f"{context.key} {name}"), name)
 
 
 def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:

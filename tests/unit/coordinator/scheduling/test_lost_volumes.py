@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.volume_records import greeted, volumes_command
 from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
+from swarmlet.coordinator.views.overview import lost_volume_notes
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.messages import Hello
 from swarmlet.model import features
@@ -89,6 +90,14 @@ def test_a_volume_that_was_left_behind_and_is_not_used_any_more_holds_up_no_upda
     fleet.update(image="db:2")
     fleet.run(30)
     assert ([version for _, version in fleet.serving()], list(losses(fleet.cluster))) == ([2], [])
+
+
+@pytest.mark.parametrize(("copy", "notes"), [(RESTORED, 0), (OLDER, 1)])
+def test_a_volume_that_moved_without_the_cluster_knowing_is_no_problem(copy, notes) -> None:
+    fleet = with_data(**DATA)
+    keep(fleet, "a", replace(KEPT, lost=True))
+    keep(fleet, "b", copy)
+    assert len([*lost_volume_notes(fleet.cluster)]) == notes
 
 
 def test_a_device_that_joins_anew_with_its_volumes_has_lost_nothing() -> None:
