@@ -27,6 +27,8 @@ from swarmlet.model.workload import ends_by_itself, is_service, keeps_running, s
 
 #: Milliseconds after which a workload that is still starting counts as waiting.
 START_MS: Final = 300_000
+#: The same for a replica whose start has failed, and is tried again.
+_RETRIES_MS: Final = 30_000
 #: The start of the group of workloads that one node has interrupted.
 ON_NODE: Final = "on-node:"
 _QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
@@ -116,7 +118,7 @@ def of_workload(
     trouble = trouble or (None if is_of_update else _of_condition(status))
     is_told = (away and status.cause.kind not in _OF_PRESENT) or status.condition == Condition.FAILING
     trouble = trouble or (None if is_told else _of_waiting(row, status, now_ms))
-    trouble = trouble or _of_daemon(cluster, row, present, now_ms)
+    trouble = trouble or _of_daemon(cluster, row, present, now_ms) or _of_retries(row, present, now_ms)
     if trouble is None:
         return
     key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
@@ -310,6 +312,16 @@ def _of_daemon(
         if now_ms - max(record.state_since_ms, node.state_since_ms) > START_MS:
             detail = f"replica {record.replica} on {node.name}: {record.reason or 'still starting'}"
             return _Trouble(ProblemKind.WORK_WAITS, detail, _WHY, cause_of(record))
+    return None
+
+
+def _of_retries(row: WorkloadRecord, present: Sequence[AssignmentRecord], now_ms: int) -> _Trouble | None:
+    """Return the trouble of a service with a replica that has never run, because each start fails."""
+    for record in present if keeps_running(row.spec) and not row.rollout.active else ():
+        is_late = record.state is AssignmentState.PREPARING and now_ms - record.created_ms > _RETRIES_MS
+        if is_late and (cause := cause_of(record)).code and cause.retry_s is not None:
+            detail = f"replica {record.replica}: {counted_down(record.reason, record, now_ms)}"
+            return _Trouble(ProblemKind.WORK_WAITS, detail, _WHY, cause)
     return None
 
 

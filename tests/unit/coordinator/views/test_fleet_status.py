@@ -115,6 +115,17 @@ def test_a_flapping_node_neither_hides_a_stuck_replica_nor_resets_its_time() -> 
         assert [(one.key, one.since_ms) for one in symptoms(fleet)] == [(first.key, first.since_ms)]
 
 
+@pytest.mark.parametrize("mode", [Mode.DAEMON, Mode.SERVICE])
+def test_a_replica_whose_start_keeps_failing_is_a_problem_within_a_minute(mode) -> None:
+    fleet = Fleet("a")
+    fleet.trouble["a"] = "SWL-508: the process could not be started; is tried again in 16 s"
+    fleet.start(mode=mode)
+    fleet.run(5)
+    assert symptoms(fleet) == []
+    fleet.wait(40)
+    assert [one.cause.code for one in symptoms(fleet)] == ["SWL-508"]
+
+
 def test_a_node_that_is_down_does_not_hide_a_blocked_update() -> None:
     fleet = daemon()
     fleet.power("c", on=False)
