@@ -363,7 +363,7 @@ def test_data_stays_with_the_image_that_has_opened_it_and_the_reason_says_so() -
         assert app.rows()["worker"].rollout.reason == (
             "web failed: replica 0 on a: exit code 1; db kept the new version, since a new image may have"
             " converted the data (to roll back: stratoswarm rollback db --to 1); changes made by schema are"
-            " not undone"
+            " not undone unless you restore a backup"
         )
 
     live(SHOP, story)

@@ -17,13 +17,14 @@ from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error
 from swarmlet.model.backups import RecoverRequest, RecoveryState, RecoveryView, TransferView
+from swarmlet.model.membership import NodeState
 from swarmlet.model.names import few
 
 
 def add_recover(parser: Parser) -> None:
     """Add the options of ``nodes recover``."""
     add_common(parser)
-    parser.add_argument("node", metavar="NODE", help="the lost node")
+    parser.add_argument("node", metavar="NODE", help="the lost node, or the node that has lost its data")
     parser.add_argument(
         "--to",
         default="",
@@ -76,14 +77,21 @@ def _show(views: Sequence[RecoveryView], render: Renderer) -> None:
     render.table(["APP", "RESTORE TO", "BACKUP", "NOTE"], rows)
 
 
+def _is_online(node: str, api: Api) -> bool:
+    """Return whether a node has only lost its data, or a new device has taken its place."""
+    return api.nodes.get(node).state in {NodeState.READY, NodeState.SUSPECT}
+
+
 def _ask(node: str, planned: Sequence[RecoveryView], api: Api, render: Renderer) -> None:
-    what = f"{few([one.app for one in planned], 5)} without {node}"
+    is_online = _is_online(node, api)
+    what = few([one.app for one in planned], 5) + (" from backups" if is_online else f" without {node}")
     if times := [one.made_ms for one in planned if one.made_ms is not None]:
         what += f", and lose the changes since {instant(min(times))}"
+    other_way = "mount the missing disk" if is_online else f"bring {node} back online"
     agree(
         f"this would start {what}",
         f"start {what}",
-        f"bring {node} back online instead, which loses no data",
+        f"{other_way} instead, which loses no data",
         api,
         render,
     )
@@ -105,7 +113,7 @@ def _report(
     if left:
         detail = f"not recovered: {few(left, 10)}"
         raise error(Code.RECOVERY_INCOMPLETE, detail=detail, node=args.node, hint="see the notes above")
-    if not args.app:
+    if not args.app and not _is_online(args.node, api):
         render.say(
             f"no app depends on {args.node} any more; to remove the node:  stratoswarm nodes rm {args.node}"
         )

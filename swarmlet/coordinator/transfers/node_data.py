@@ -10,7 +10,7 @@ from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred, unmet
 from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.lost_volumes import loss_of, predecessors
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.volume_locations import known_on
@@ -54,6 +54,16 @@ def with_data_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
     rows = (cluster.workloads[item] for name in names for item in cluster.names.named(name))
     found = (AppOnNode(app, dict(_volumes(cluster, app, node))) for app in _applications(cluster, rows))
     return [one for one in found if one.volumes]
+
+
+def lost_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
+    """Return the applications with the volumes that a node has lost, or that the node it replaced had."""
+    found: dict[str, AppOnNode] = {}
+    for holder in (*predecessors(cluster, node), node):
+        for application, volumes in with_data_on(cluster, holder):
+            if lost := {tree: volume for tree, volume in volumes.items() if volume.lost}:
+                found.setdefault(application.name, AppOnNode(application, {})).volumes.update(lost)
+    return [found[name] for name in sorted(found)]
 
 
 def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import time
 from collections.abc import Iterator
@@ -145,6 +146,27 @@ def test_apps_come_back_from_their_last_good_backups_and_stay_there_when_the_nod
     assert [
         (one["workload"], one["node"]) for one in world.ask("/v1/volumes")["items"] if one["leftover"]
     ] == [("db", "nas")]
+
+
+@pytest.mark.parametrize("how", ["replaced", "emptied"])
+def test_a_node_that_is_back_without_its_data_is_recovered_in_place(world: World, nas: Running, how) -> None:
+    deploy(world, "git", db=service("nas"))
+    deploy(world, "clock", tick=service("nas", data=False))
+    back_up(world, "git")
+    nas.stop()
+    if how == "replaced":
+        shutil.rmtree(world.directory / "nas")
+        world.device("nas", token=world.token("--replace", "nas"))
+    else:
+        shutil.rmtree(*(world.directory / "nas").glob("volumes/*/db.0.data"))
+        world.device("nas")
+    eventually(lambda: "SWL-589" in world.workload("db")["reason"], "the loss being noticed")
+    eventually(lambda: world.ask("/v1/nodes/nas")["state"] == "ready", "nas being back")
+    done = world.stratoswarm("nodes", "recover", "nas", "--yes")
+    assert (done.returncode, "git is restored on nas" in done.stdout) == (0, True), done.stderr
+    assert ("clock" in done.stdout, "nodes rm" in done.stderr) == (False, False)
+    says(world, "db", "starts: nas nas.")
+    assert "only a node that is down" in world.stratoswarm("nodes", "recover", "nas", "--yes").stderr
 
 
 def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Running, swarm: Swarm) -> None:

@@ -66,12 +66,15 @@ class _Step(NamedTuple):
 
 
 async def recover(context: Context, ref: str, request: RecoverRequest) -> TransferList:
-    """Begin to recover the applications of a node that is down or was removed."""
+    """Begin to recover the applications of a node that is down, was removed, or has lost their volumes."""
     if repeated := context.services.transfers.jobs.find(context.key):
         return TransferList(items=(repeated.view,))
     cluster, node = context.services.cluster, await lookup.named_whole(context, ref)
-    _refuse_present(context, node)
-    wanted = lookup.member_named(context, request.to) if request.to else None
+    is_online = node.state in HEARD_OF
+    apps = node_data.lost_on(cluster, node) if is_online else node_data.needing(cluster, node)
+    if not apps:
+        _refuse_present(context, node)
+    wanted = lookup.member_named(context, request.to) if request.to else node if is_online else None
     if wanted and (reason := why_unreachable(cluster, wanted)):
         raise invalid_request(
             reason, "choose a node that is ready; to list the nodes, run  stratoswarm nodes ls"
@@ -80,7 +83,6 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         raise invalid_request(
             f"no node shares a host folder named {request.folder}", "stratoswarm nodes ls -o wide"
         )
-    apps = node_data.needing(cluster, node)
     names, asked = (
         [one.application.name for one in apps],
         {to_node_name(name) or name for name in request.apps},
@@ -100,7 +102,8 @@ def _refuse_present(context: Context, node: NodeRecord) -> None:
     state = context.services.cluster.nodes.get(node.node_uid, node).state
     if state in HEARD_OF:
         raise invalid_request(
-            f"{node.name} is {state.in_words}, and only a node that is down can be recovered",
+            f"{node.name} is {state.in_words}, and only a node that is down or has lost an app's volumes can"
+            " be recovered",
             "if it has just failed, wait until it shows as down; to move the node's workloads with their"
             f" current data, run  stratoswarm nodes drain {node.name}",
         )
@@ -188,9 +191,19 @@ class _Recovery:
             notes += [why] * (len(notes) < _MOST_NOTED)
         return None
 
+    def _refuse_newer_data(self, app: AppOnNode) -> None:
+        """Refuse to go on if the node or the lost volumes have come back since the plan was made."""
+        if self.node.state not in HEARD_OF:
+            _refuse_present(self.context, self.node)
+            return
+        cluster, name = self.context.services.cluster, app.application.name
+        lost = node_data.lost_on(cluster, cluster.nodes.get(self.node.node_uid, self.node))
+        if not any(one.application.name == name and one.volumes.keys() >= app.volumes.keys() for one in lost):
+            raise invalid_request(f"the volumes of {name} are no longer lost", "stratoswarm volume ls")
+
     async def _carry_out(self, step: _Step, job: Job) -> tuple[ChangeView, ...]:
         context = dataclasses.replace(self.context, key=f"{self.context.key} {step.view.app}")
-        guard, cluster = partial(_refuse_present, context, self.node), context.services.cluster
+        guard, cluster = partial(self._refuse_newer_data, step.app), context.services.cluster
         guard()
         await transfers.record(context, step.view.app, f"nodes recover {self.node.name}", step.view.to)
         if step.found is None:

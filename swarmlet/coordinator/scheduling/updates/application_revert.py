@@ -271,7 +271,7 @@ def _remarks(
         yield f"{few(sorted(earlier), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
     tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:
-        yield f"changes made by {few(sorted(tasks), _NAMED)} are not undone"
+        yield f"changes made by {few(sorted(tasks), _NAMED)} are not undone unless you restore a backup"
     if added := {row.spec.own_name for row in created} - tasks:
         yield f"{few(sorted(added), _NAMED)} was kept, because there is no earlier version to roll back to"
 
