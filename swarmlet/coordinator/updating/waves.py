@@ -6,6 +6,7 @@ Laws, tested as properties:
 * the first wave is one node, and a wave has at most one node more than were updated before it, also of each
   processor, since each has a file of its own;
 * only a node that is there and has the file is in a wave, so one that is away or slow holds up nobody;
+* a node whose connection keeps breaking goes last, and never halts the update for that;
 * a wave takes no more votes than the coordinators can spare;
 * no more nodes download than the request allows.
 """
@@ -29,6 +30,8 @@ KEPT_AFTER_S: Final = SETTLE_S + 3
 RETURN_S: Final = 120
 #: Interrupted trials after which a node has failed: the new version may be what takes it down.
 MOST_INTERRUPTIONS: Final = 3
+#: Seconds on one connection before a node is asked again after ``MOST_INTERRUPTIONS`` broken requests.
+STABLE_S: Final = 60
 #: A wave has at most this part of the nodes, unless the request names a number.
 _PARTS: Final = 4
 
@@ -106,7 +109,9 @@ def plan(now: Situation) -> Plan:
     if not goes_on(now):
         return Plan()
     by_progress: dict[Progress, list[Node]] = {progress: [] for progress in Progress}
-    for node in sorted(now.nodes, key=lambda node: (node.uid not in now.steps, node.votes)):
+    for node in sorted(
+        now.nodes, key=lambda node: (_is_flapping(now, node), node.uid not in now.steps, node.votes)
+    ):
         by_progress[progress_of(now, node)[0]].append(node)
     free = now.update.request.downloads - len(by_progress[Progress.DOWNLOADING])
     queued = [node for node in by_progress[Progress.QUEUED] if node.errand is not UpdateRequest.RESTING]
@@ -139,8 +144,9 @@ def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
         return Progress.UPDATED if step.wave else Progress.CURRENT, ""
     if obstacle := _obstacle(now.update, node, step):
         return Progress.CANNOT, obstacle
-    if node.connected_s is None:
-        return Progress.AWAY, "the node is updated when it reconnects" if goes_on(now) else ""
+    if node.connected_s is None or (step.interruptions >= MOST_INTERRUPTIONS and node.connected_s < STABLE_S):
+        when = "it reconnects" if node.connected_s is None else "its connection is stable"
+        return Progress.AWAY, f"the node is updated when {when}" if goes_on(now) else ""
     if node.errand is UpdateRequest.READY:
         is_needed = node.votes and now.spare_votes < 1
         return Progress.READY, _VOTE_NEEDED if is_needed else step.reason
@@ -152,6 +158,12 @@ _VOTE_NEEDED: Final = (
     "the node restarts once the coordinators have a majority without its vote; to check, run: stratoswarm"
     " cluster members"
 )
+
+
+def _is_flapping(now: Situation, node: Node) -> bool:
+    """Return whether the last request to a node broke off before it tried the new version."""
+    step, failure = now.steps.get(node.uid, _NO_STEP), node.status and node.status.failed
+    return bool(step.interruptions) and not (failure and failure.attempt == attempt_of(now.update, step))
 
 
 def _obstacle(update: NodeUpdateRecord, node: Node, step: Step) -> str:
@@ -214,7 +226,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
     failure = status.failed
     if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
         if failure.interrupted:
-            return _interrupted(step, "the test period of the new version", failure.reason)
+            return _interrupted(step, failure.reason)
         return replace(
             step, stage=Stage.FAILED, reason=f"the node rolled back to {node.version}: {failure.reason}"
         )
@@ -227,7 +239,7 @@ def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
         if node.errand is not UpdateRequest.SWITCHING:
             # The node reports no failure, so the request may never have reached it.
             why = f"the connection to the node broke, and the node still runs {node.version}"
-            return _interrupted(step, "the switch to the new version", why)
+            return replace(step, stage=Stage.AGAIN, interruptions=step.interruptions + 1, reason=why)
     return _overdue(now, node, step)
 
 
@@ -243,14 +255,14 @@ def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
     )
 
 
-def _interrupted(step: Step, what: str, reason: str) -> Step:
+def _interrupted(step: Step, reason: str) -> Step:
     count = step.interruptions + 1
     if count >= MOST_INTERRUPTIONS:
-        reason = f"{what} was interrupted {count} times: {reason}"
+        reason = f"the test period of the new version was interrupted {count} times: {reason}"
         return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
     return replace(
         step,
         stage=Stage.AGAIN,
         interruptions=count,
-        reason=f"{what} was interrupted: {reason}",
+        reason=f"the test period of the new version was interrupted: {reason}",
     )

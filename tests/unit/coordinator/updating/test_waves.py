@@ -195,6 +195,19 @@ def test_a_broken_connection_is_not_blamed_on_the_new_version() -> None:
     assert step.reason.endswith(f"the connection to the node broke, and the node still runs {OLD}")
 
 
+def test_a_flapping_node_goes_last_and_then_waits_for_a_stable_connection() -> None:
+    flapping, other = (Node(name, name, OLD, 5.0, ABLE, UpdateRequest.READY) for name in "ab")
+    steps = {"a": ASKED}
+    for _ in range(waves.MOST_INTERRUPTIONS):
+        (broken,) = plan(Situation(UPDATE, steps, [flapping], 1000)).steps
+        assert wave_of(Situation(UPDATE, {"a": broken}, [flapping, other], 1000)) == [other]
+        alone = Situation(UPDATE, {"a": broken}, [flapping], 1000)
+        steps = {step.node_uid: step for step in plan(alone).steps}
+    assert (steps, progress_of(alone, flapping)[0]) == ({}, Progress.AWAY)
+    stable = flapping._replace(connected_s=waves.STABLE_S)
+    assert wave_of(alone._replace(nodes=[stable])) == [stable]
+
+
 def test_silence_while_no_coordinator_led_does_not_count() -> None:
     now = Situation(UPDATE, {"a": ASKED}, [Node("a", "a", OLD)], 2 * PATIENCE_MS, 2 * PATIENCE_MS - 1000)
     assert plan(now) == waves.Plan()
