@@ -40,7 +40,13 @@ from swarmlet.coordinator.store import backup_records, queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import RenewIntermediate
 from swarmlet.coordinator.views.ephemeral_notes import ephemeral_notes
-from swarmlet.coordinator.views.overview import FixedValues, lost_volume_notes, overview, spread_notes
+from swarmlet.coordinator.views.overview import (
+    FixedValues,
+    lost_volume_notes,
+    overview,
+    pin_notes,
+    spread_notes,
+)
 from swarmlet.coordinator.wiring import Wiring
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.address import Address, parse_address
@@ -356,7 +362,12 @@ class Coordinator:
 
     async def _all_notes(self) -> list[Note]:
         cluster = self._wiring.cluster
-        notes = [*await self._own_notes(), *lost_volume_notes(cluster), *spread_notes(cluster)]
+        notes = [
+            *await self._own_notes(),
+            *lost_volume_notes(cluster),
+            *spread_notes(cluster),
+            *pin_notes(cluster),
+        ]
         if any(row.spec.pod and not row.stopping for row in cluster.workloads.values()):
             from swarmlet.coordinator.kube import empty_services  # noqa: PLC0415 - most clusters have no pods
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import Site, place_of, proxy_addresses, proxy_node, proxy_replica
+from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import HEARD_OF
@@ -24,6 +25,9 @@ from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import DomainList, DomainState, DomainView, ProxyView
 from swarmlet.model.workload import WorkloadSpec
 
+_LOST: Final = (
+    "the proxy has lost its certificates; to get new ones, run  stratoswarm domains on --leave-volumes"
+)
 _OFF: Final = "domains are off; to start the proxy that serves them, run  stratoswarm domains on"
 _SERVICES_SAY: Final = "to see why, run  kubectl get services -o wide"
 _NO_POD: Final = f"no pod is behind the domain's Ingress; {_SERVICES_SAY}"
@@ -164,6 +168,8 @@ class Domains:
         if node is not None and node.state not in HEARD_OF:
             return _Verdict(DomainState.FAILED, f"{node.name}, which runs the proxy, is {node.state}")
         if node is None or proxy_replica(self._cluster, [row]) is None:
+            if loss_of(self._cluster, row, 0):
+                return _Verdict(DomainState.FAILED, _LOST)
             status = current_status(self._cluster, row)
             is_coming = status.state is WorkloadState.STARTING and not status.cause.code
             why = f"the proxy is {status.state}{': ' * bool(status.reason)}{status.reason}"

@@ -13,10 +13,12 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import error_of, is_replaced, losses
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.notes import Note
 from swarmlet.model.offsite import OFFSITE_APP
+from swarmlet.model.pins import is_pinned_to, pin_of
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.views import ClusterView
 from swarmlet.model.workload import keeps_running
@@ -117,6 +119,22 @@ def spread_notes(cluster: ClusterState) -> Iterator[Note]:
                     "no node has that label",
                     f"check the spelling, or label your nodes:  stratoswarm nodes label NODE {label}=VALUE",
                 )
+
+
+def pin_notes(cluster: ClusterState) -> Iterator[Note]:
+    """Yield a note for each service that is still pinned to the old name of its renamed node."""
+    for row in cluster.workloads.values():
+        if row.stopping or row.rollout.active or not keeps_running(row.spec) or not pin_of(row.spec):
+            continue
+        records = filter(is_live, cluster.latest(row.workload_id).values())
+        nodes = (cluster.nodes.get(one.node_uid) for one in records if one.version == row.version)
+        if node := next((one for one in nodes if one and not is_pinned_to(row.spec, one)), None):
+            yield Note(
+                f"pin:{row.workload_id}",
+                f"{shown_name(cluster, row.spec)} may not start again",
+                f"it runs on {node.name}, but its constraints name another node",
+                f"name {node.name} in its constraints, and deploy it again",
+            )
 
 
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:

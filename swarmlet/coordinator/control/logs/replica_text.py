@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Container, Iterable, Mapping
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.replicas import ELSEWHERE
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.log_lines import Range
+from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import TERMINAL, AssignmentState
 
@@ -29,7 +31,9 @@ async def text(
         if record is None and not row.stopping:
             raise missing(context, row)
         return _output(context, row, record, wanted)
-    record = earlier_one(row, context.services.cluster.of_workload(row.workload_id), latest, replica)
+    cluster = context.services.cluster
+    online = {uid for uid, node in cluster.nodes.items() if node.state is NodeState.READY}
+    record = earlier_one(row, cluster.of_workload(row.workload_id), latest, replica, online)
     if record is None:
         restarted = any(known.restarts for known in latest.values())
         detail = (
@@ -47,6 +51,7 @@ def earlier_one(
     records: Iterable[AssignmentRecord],
     latest: Mapping[int, AssignmentRecord],
     replica: int | None,
+    online: Container[str] = (),
 ) -> AssignmentRecord | None:
     """Return the assignment that best explains why a version failed; without one, the last that ended.
 
@@ -55,6 +60,7 @@ def earlier_one(
         records: All known assignments of the workload.
         latest: The newest assignment of each replica.
         replica: The only one to look at, if any.
+        online: The nodes that can send logs. Their replicas of a failed version come first.
     """
     candidates = [record for record in records if replica in {None, record.replica}]
     failed = [
@@ -66,10 +72,11 @@ def earlier_one(
         and not (latest.get(record.replica) is record and record.replica in row.numbers)
     ]  # fmt: skip
 
-    def evidence(record: AssignmentRecord) -> tuple[bool, bool, int]:
+    def evidence(record: AssignmentRecord) -> tuple[bool, bool, bool, int]:
         return (
             has_run(record),
             record.state is AssignmentState.FAILED or record.restarts > 0,
+            bool(failed) and record.node_uid in online,
             record.state_since_ms,
         )
 
@@ -113,9 +120,8 @@ def unreadable(
     name = record.node_uid if node is None else node.name
     if broken.code in GONE and record.state in TERMINAL:
         return error(Code.OUTPUT_GONE, workload=shown_name(context.services.cluster, row.spec), node=name)
-    return error(
-        Code.OUTPUT_UNREACHABLE,
-        workload=shown_name(context.services.cluster, row.spec),
-        node=name,
-        detail=str(broken),
-    )
+    why = {"detail": str(broken)}
+    if record.node_uid == ELSEWHERE:
+        why = {"detail": "you may no longer use that node", "instead": "ask an administrator"}
+    workload = shown_name(context.services.cluster, row.spec)
+    return error(Code.OUTPUT_UNREACHABLE, workload=workload, node=name, **why)

@@ -172,8 +172,9 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             return _steer_waiting(action, row, next_version, now_ms)
         if action is UpdateAction.REVERT:
             if rollout.good is None and rollout.previous is None:
+                name = shown_name(context.services.cluster, row.spec)
                 raise invalid_request(
-                    f"{row.spec.name} has no earlier version to roll back to",
+                    f"{name} has no earlier version to roll back to",
                     "deploy the version that you want:  stratoswarm deploy FILE",
                 )
             step = go_back(row, now_ms)

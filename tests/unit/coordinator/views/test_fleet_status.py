@@ -8,7 +8,9 @@ from msgspec.structs import replace
 from swarmlet.cli.output import tables
 from swarmlet.client.progress import End, change_status
 from swarmlet.coordinator.control import volumes
+from swarmlet.coordinator.control.logs.replica_text import earlier_one
 from swarmlet.coordinator.state.scoped_state import Section
+from swarmlet.coordinator.views.overview import pin_notes
 from swarmlet.coordinator.views.problems.of_workloads import of_unplaced, of_workload
 from swarmlet.coordinator.views.problems.symptoms import Symptom
 from swarmlet.coordinator.views.schedules import last_failure
@@ -162,3 +164,20 @@ def test_a_schedule_that_failed_more_often_than_is_kept_claims_no_beginning() ->
     fleet.cluster.put_assignment(assignment("w", state=State.PREPARING, runs=runs))
     reason, since_ms = last_failure(fleet.cluster, fleet["w"])
     assert (f"at least {MOST_RUNS} runs" in reason, since_ms) == (True, None)
+
+
+def test_a_service_that_is_pinned_to_the_old_name_of_its_node_is_a_problem() -> None:
+    fleet = Fleet("ab")
+    fleet.start(constraints=("name==a",))
+    fleet.run(15)
+    assert [*pin_notes(fleet.cluster)] == []
+    fleet.cluster.put_node(replace(fleet.cluster.nodes["uid-a"], name="attic"))
+    assert [note.summary for note in pin_notes(fleet.cluster)] == ["w may not start again"]
+
+
+def test_the_logs_of_a_failed_version_come_from_a_node_that_is_online() -> None:
+    fleet = daemon()
+    row, latest = fleet["w"], fleet.cluster.latest("w")
+    row = replace(row, rollout=replace(row.rollout, failed=1))
+    for uid in fleet.cluster.nodes:
+        assert earlier_one(row, latest.values(), latest, None, {uid}).node_uid == uid
