@@ -11,11 +11,18 @@ from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, was_in_place
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
-from swarmlet.coordinator.views.conditions import LISTEN_MS, Condition, counted_down, why_looping
+from swarmlet.coordinator.views.conditions import (
+    LISTEN_MS,
+    Condition,
+    counted_down,
+    is_unhealthy,
+    why_looping,
+)
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.names import few
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -129,7 +136,7 @@ def of_workload(
         key,
         trouble.kind,
         trouble.group or key,
-        trouble.detail,
+        trouble.detail + _failing_nodes(cluster, row, present, now_ms),
         f"{trouble.command} {workload.name}",
         _waits_since_ms(row, status, present)
         if trouble.kind is ProblemKind.WORK_WAITS
@@ -138,6 +145,21 @@ def of_workload(
         summary=trouble.summary.format(workload.name),
         cause=trouble.cause,
     )
+
+
+def _failing_nodes(
+    cluster: ClusterState, row: WorkloadRecord, present: Sequence[AssignmentRecord], now_ms: int
+) -> str:
+    """Return where a daemon fails, as an addition to its reason, which names only one replica's number."""
+    names = sorted(
+        cluster.called(one.node_uid)
+        for one in (present if row.spec.mode is Mode.DAEMON else ())
+        if one.node_uid in cluster.nodes
+        if one.state is AssignmentState.FAILED
+        or is_unhealthy(one)
+        or (one.exits and one.exits.is_recent(now_ms))
+    )
+    return f"; failing on {few(names, 5)}" if names else ""
 
 
 def _onset_ms(

@@ -181,3 +181,10 @@ def test_the_logs_of_a_failed_version_come_from_a_node_that_is_online() -> None:
     row = replace(row, rollout=replace(row.rollout, failed=1))
     for uid in fleet.cluster.nodes:
         assert earlier_one(row, latest.values(), latest, None, {uid}).node_uid == uid
+
+
+def test_the_problem_of_a_daemon_names_the_nodes_where_it_fails() -> None:
+    fleet = daemon()
+    for record in [*fleet.cluster.latest("w").values()][1:]:
+        fleet.cluster.put_assignment(replace(record, state=State.FAILED, exit_code=1, reason="exit code 1"))
+    assert [one.detail for one in symptoms(fleet)] == ["replica 1: exit code 1; failing on b, c"]
