@@ -57,6 +57,6 @@ class _Results:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         crash = getattr(report.longrepr, "reprcrash", None)
-        why = (crash.message if crash else report.longreprtext).partition("\n")[0] if report.failed else ""
+        why = " ".join((crash.message if crash else report.longreprtext).split()) if report.failed else ""
         with self._file.open("a") as file:
             print(json.dumps([report.nodeid, report.outcome, round(report.duration, 3), why]), file=file)

@@ -18,9 +18,8 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
 from tests.tiers import changes
 from tests.tiers.changes import ROOT
@@ -58,19 +57,19 @@ class Outcome(NamedTuple):
     is_complete: bool
 
 
-def run(batch: Batch, output: IO[str] = sys.stdout) -> Outcome:
+def run(batch: Batch) -> Outcome:
     """Run a batch once."""
-    print(f"tests: {batch.name}", file=output, flush=True)
+    print(f"tests: {batch.name}", flush=True)
     began = time.monotonic()
     spread = ["--numprocesses", str(batch.workers), "--dist", "loadfile", "--no-loadscope-reorder"]
     with tempfile.NamedTemporaryFile(dir=RESULTS.parent) as results:
         words = [*batch.around, *_PYTEST, f"--results={results.name}", *batch.options]
         words += (*(spread if batch.workers else ()), *batch.paths)
-        done = subprocess.run(words, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=output, check=False)
+        done = subprocess.run(words, cwd=ROOT, stdin=subprocess.DEVNULL, check=False)
         lines = Path(results.name).read_bytes()
     with RESULTS.open("ab") as file:
         file.write(lines)
-    print(f"tests: {batch.name} took {time.monotonic() - began:.0f} s", file=output, flush=True)
+    print(f"tests: {batch.name} took {time.monotonic() - began:.0f} s", flush=True)
     steps = map(json.loads, lines.splitlines())
     failed = {test: why for test, outcome, _, why in steps if outcome == "failed"}
     return Outcome(failed, done.returncode in {0, _NO_TESTS} or (done.returncode == 1 and bool(failed)))
@@ -122,22 +121,10 @@ def _output(*words: str) -> list[str]:
     return done.stdout.splitlines()
 
 
-def _first_tries(planned: Sequence[Batch], beside: Batch | None) -> list[tuple[Batch, Outcome]]:
-    """Run batches one after the other, and one ``beside`` them, whose output comes last."""
-    with ThreadPoolExecutor(1) as thread, tempfile.TemporaryFile("a+") as output:
-        other = beside and thread.submit(run, beside, output)
-        outcomes = [(batch, run(batch)) for batch in planned]
-        if beside and other:
-            outcomes.append((beside, other.result()))
-            output.seek(0)
-            print(output.read(), end="", flush=True)
-    return outcomes
-
-
-def run_with_second_tries(planned: Sequence[Batch], beside: Batch | None = None) -> Outcome:
+def run_with_second_tries(planned: Sequence[Batch]) -> Outcome:
     """Run batches, then alone what failed in each; print what needed that, and what failed twice."""
     once, twice, is_complete = {}, {}, True
-    for batch, first in _first_tries(planned, beside):
+    for batch, first in [(batch, run(batch)) for batch in planned]:
         alone = batch._replace(name=f"{batch.name}, second try", paths=[*first.failed], workers=0)
         second = run(alone) if first.failed else first
         once, twice = once | first.failed, twice | second.failed
@@ -146,7 +133,7 @@ def run_with_second_tries(planned: Sequence[Batch], beside: Batch | None = None)
     passed_later = {test: why for test, why in once.items() if test not in twice}
     for title, tests in (("passed only at the second try", passed_later), ("failed twice", twice)):
         for test, why in tests.items():
-            print(f"tests: {title}: {test}: {why[:300]}")
+            print(f"tests: {title}: {test}: {why[:600]}")
     return Outcome(twice, is_complete)
 
 
@@ -180,10 +167,9 @@ def everything(only: Sequence[str]) -> Outcome:
     slow = [file for file in files_with(*NOT_QUICK) if is_below(file, *QUICK_PATHS)]
     paths = [*(AREAS[area] for area in areas), *(() if only else (*CORE_PATHS, *slow))]
     planned = batches(paths, [QUICK, CORE, *areas])
-    # Unit tests only compute, so they use the time in which tests of containers wait for their engines.
-    options = [f"--tier={QUICK}", "-p", "no:cacheprovider"]
-    units = Batch("the unit tests", QUICK_PATHS, options, 0, ("nice", "-n", "5"))
-    outcome = run_with_second_tries(planned, None if only else units)
+    # Next to clusters, unit tests get a tenth of a core and run into their timeouts, so they run alone.
+    units = Batch("the unit tests", QUICK_PATHS, [f"--tier={QUICK}"], CORES + 1)
+    outcome = run_with_second_tries(planned if only else [units, *planned])
     if outcome.is_complete and has_own_engines():  # otherwise many were skipped
         broken = {area_of(test.partition("::")[0]) for test in outcome.failed}
         changes.record({area: digests[area] for area in areas if area not in broken})
