@@ -1511,7 +1511,8 @@ class Code:
         "the update of nodes to {version} is halted by {detail}",
         "{updated} node(s) have the new version; no more nodes will be updated",
         "update to a corrected, higher version; to cancel this update:  stratoswarm nodes update --stop;  if the node"
-        " itself caused the failure:  stratoswarm nodes update --retry",
+        " itself caused the failure:  stratoswarm nodes update --retry;  to continue without it:  stratoswarm nodes"
+        " update --where name!=NODE",
     )
     NO_NODE_UPDATE: Final = _entry(
         "SWL-742", NotFoundError, Exit.NOT_FOUND,

@@ -10,7 +10,7 @@ import msgspec
 
 from swarmlet.model.brief_views import WorkloadRow, shown_state, shown_wanted
 from swarmlet.model.membership import NodeState
-from swarmlet.model.spec import Together
+from swarmlet.model.spec import Mode, Together
 from swarmlet.model.states import TERMINAL
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
@@ -66,7 +66,9 @@ def grouped(items: Iterable[_W]) -> list[tuple[str, list[_W]]]:
 
 def state_of_app(members: Sequence[tuple[str, WorkloadRow | WorkloadView]]) -> tuple[str, str]:
     """Return the state of an app and the reason, from its workloads and their names."""
-    name, worst = min(members, key=lambda member: _rank(shown_state(member[1])))
+    is_serving = any(shown_state(item) == "running" for _, item in members)
+    deciding = [(name, item) for name, item in members if not (is_serving and _is_offline_schedule(item))]
+    name, worst = min(deciding, key=lambda member: _rank(shown_state(member[1])))
     state = str(shown_state(worst))
     if state == "stopped" and any(shown_state(item) in {"running", "scheduled"} for _, item in members):
         return "partly-stopped", f"{name} is stopped"
@@ -75,8 +77,15 @@ def state_of_app(members: Sequence[tuple[str, WorkloadRow | WorkloadView]]) -> t
     return state, "" if state in {"stopped", *READY} else f"{name}: {worst.reason or state}"
 
 
+def _is_offline_schedule(item: WorkloadRow | WorkloadView) -> bool:
+    """Return whether a scheduled job's nodes are down, which does not take the app's services down."""
+    return item.down and item.spec.mode == Mode.CRON and not item.condition
+
+
 def _why_degraded(item: WorkloadRow | WorkloadView) -> str:
-    """Return why a running workload lacks replicas, or may do so; empty if it has all of them."""
+    """Return why a workload of a running app lacks replicas, or may do so; empty if it has all of them."""
+    if _is_offline_schedule(item):
+        return item.reason or "its node is down"
     if shown_state(item) != "running":
         return ""
     if item.running + item.succeeded < (wanted := shown_wanted(item)):

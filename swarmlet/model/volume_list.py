@@ -15,7 +15,8 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     A volume that is ``lost`` is not on its node any more, or that node is no member. ``workload`` is unique
     in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
     The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
-    on with one on another node. With ``backup_removed``, the node with its last backup was removed.
+    on with one on another node. With ``backup_removed``, the node with its last backup was removed;
+    with ``backup_offline``, it is down.
     ``backup_name`` is the name of its app in backups, such as ``my-app`` for ``My_App``.
     ``next_step`` says what to do about a lost volume.
     """
@@ -36,6 +37,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     verified: bool = False
     leftover: bool = False
     backup_removed: bool = False
+    backup_offline: bool = False
     backup_name: str = ""
     next_step: str = ""
 

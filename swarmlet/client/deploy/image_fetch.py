@@ -147,4 +147,5 @@ def _lines(chunks: Iterable[bytes]) -> Iterator[FetchLine]:
 
 def _progress(image: Arriving) -> str:
     size = f": {image.done / 1e6:.0f} of {image.total / 1e6:.0f} MB" if image.total >= 1e6 else ""
-    return f"{image.node} is pulling {image.image}{size}"
+    unpacking = ", unpacking" if size and image.done >= image.total else ""
+    return f"{image.node} is pulling {image.image}{size}{unpacking}"

@@ -51,11 +51,7 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
         item = _opened(api, item.workload_id)  # the answer to a request is from before the ports were tried
     if item.spec.domains:
         item = _certified(api, item)
-    for domain in item.network.domains if item.network else ():
-        is_well = domain.state is not DomainState.FAILED
-        (reporter.say if is_well else reporter.warn)(f"{item.name}: {about_domain(domain)}")
-    for problem in item.network.problems if item.network else ():
-        reporter.warn(f"{item.name}: {problem}")
+    _report_network(item, reporter)
     if not is_published:
         return None
     if item.agent_moved_to:
@@ -71,6 +67,20 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None
+
+
+def _report_network(item: WorkloadView, reporter: Reporter) -> None:
+    """Report the state of a workload's domains, and the problems with its names."""
+    if not item.network:
+        return
+    for domain in item.network.domains:
+        is_well = domain.state is not DomainState.FAILED
+        (reporter.say if is_well else reporter.warn)(f"{item.name}: {about_domain(domain)}")
+    has_failed = any(domain.state is DomainState.FAILED for domain in item.network.domains)
+    if has_failed and item.listens is False and not item.condition:
+        reporter.say(f"{item.name} may still be starting; to check again:  stratoswarm domains")
+    for problem in item.network.problems:
+        reporter.warn(f"{item.name}: {problem}")
 
 
 def about_addresses(item: WorkloadView, addresses: str) -> str:

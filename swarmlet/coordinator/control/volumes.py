@@ -153,7 +153,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
     app, service = _names_in_application(cluster, kept.workload)
-    is_removed = backup_node_state(cluster, kept) in PAST
+    backup_node = backup_node_state(cluster, kept)
+    is_removed = backup_node in PAST
     backup_name = backup_name_of(app) if app else kept.workload
     is_damaged = is_backup_damaged(cluster, backup_name, kept)
     return VolumeView(
@@ -172,6 +173,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         service=service,
         verified=bool(kept.verified) and not is_removed and not is_damaged,
         backup_removed=is_removed,
+        backup_offline=backup_node is NodeState.DOWN,
         backup_name=backup_name,
         next_step=error_of(cluster, Loss(node.node_uid, kept)).next if kept.lost else "",
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),

@@ -312,6 +312,8 @@ def test_a_backup_on_a_node_that_is_gone_does_not_count_as_verified(world: World
     deploy(world, "git", db=service("nas"))
     back_up(world, "git")
     agents[1].kill()
+    world.wait_state("mini", "down")
+    assert "backup on a node that is down" in world.stratoswarm_ok("volume", "ls")
     world.stratoswarm_ok("nodes", "rm", "mini", "--leave-volumes")
     assert "backup on a removed node" in world.stratoswarm_ok("volume", "ls")
     lose(world, agents[0])

@@ -17,6 +17,7 @@ from swarmlet.coordinator.kube.views.pod_problems import (
 from swarmlet.coordinator.kube.views.pods import replicas_of, revision_name
 from swarmlet.coordinator.kube.views.values import condition, mapping, new_object, stamp
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
+from swarmlet.model.membership import NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Phase
 from swarmlet.model.states import AssignmentState, WorkloadState
@@ -119,7 +120,9 @@ def _described(owner: Owner, row: WorkloadRecord) -> Object:
 def _facts(owner: Owner, statuses: list[WorkloadStatus]) -> _Facts:
     pods = [replica for replica in replicas_of(owner) if replica.is_active]
     waits = owner.record.waits if owner.record else ()
-    wanted = owner.rows[0].wanted if owner.rows else 0
+    unplaced = (owner.cluster.nodes[uid] for status in statuses[:1] for uid in status.unplaced)
+    # Kubernetes also wants a daemon's pod on a node that is full, but not on one that is offline.
+    wanted = owner.rows[0].wanted + sum(one.state is NodeState.READY for one in unplaced) if owner.rows else 0
     ready = sum(pod.is_ready for pod in pods)
     updated = 0 if waits else sum(pod.is_updated for pod in pods)
     is_complete = len(pods) == updated == ready == wanted

@@ -9,6 +9,8 @@ from swarmlet.cli.output import tables
 from swarmlet.client.progress import End, change_status
 from swarmlet.coordinator.control import volumes
 from swarmlet.coordinator.control.logs.replica_text import earlier_one
+from swarmlet.coordinator.kube.owners import grouped
+from swarmlet.coordinator.kube.views.controllers import controller_view
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.views.overview import pin_notes
 from swarmlet.coordinator.views.problems.of_workloads import of_unplaced, of_workload
@@ -39,6 +41,12 @@ def ps(cluster) -> dict[str, str]:
         [workload_row(cluster, row, current_status(cluster, row))], 0, wide=False
     )
     return dict(zip(heads, cells, strict=True))
+
+
+def desired_in_kubectl(cluster) -> int:
+    row = cluster.workloads["w"]
+    (owner,) = (one for one in grouped(cluster, {}).by_key.values() if row in one.rows)
+    return controller_view(owner, [current_status(cluster, row)], "")["status"]["desiredNumberScheduled"]
 
 
 def symptoms(fleet: Fleet) -> list[Symptom]:
@@ -78,6 +86,7 @@ def test_a_full_node_that_becomes_eligible_counts_until_it_is_cordoned() -> None
         assert shown["REPLICAS"] == "1/2"
         assert [shown["WHY"]] == [one.detail for one in symptoms(fleet)]
         assert "no replica yet: b: " in shown["WHY"]
+    assert desired_in_kubectl(fleet.cluster) == 2
     fleet.change("b", availability=Availability.CORDONED)
     fleet.run(5)
     assert (ps(fleet.cluster)["REPLICAS"], fleet["w"].pending_reason, symptoms(fleet)) == ("1/1", "", [])
@@ -89,6 +98,7 @@ def test_a_node_that_was_down_at_the_deployment_counts_and_is_no_second_problem(
     fleet.start(mode=Mode.DAEMON)
     fleet.run(5)
     assert (ps(fleet.cluster)["REPLICAS"], symptoms(fleet)) == ("2/3", [])
+    assert desired_in_kubectl(fleet.cluster) == 2, "rollout status does not wait for an offline node"
 
 
 def test_an_updated_replica_still_counts_when_its_node_goes_offline() -> None:
