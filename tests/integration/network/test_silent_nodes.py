@@ -93,4 +93,6 @@ def test_a_slow_line_that_loses_packets_keeps_its_connections(cluster: Home) -> 
         slow = "tc qdisc add dev eth0 root tbf rate 256kbit burst 4k latency 2s"
         for words in (["nft", loss], slow.split()):
             subprocess.run(cluster.host("two").command(words), check=True)
-        assert all(echoes(one, size) for size in (*[1] * 20, 60_000) for one in connections)
+        for turn, size in enumerate((*[1] * 20, 60_000)):
+            for way, connection in zip(WAYS, connections, strict=True):
+                assert echoes(connection, size), f"reset in turn {turn}, with {size} bytes from {way[1]}"
