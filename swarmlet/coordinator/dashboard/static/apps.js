@@ -5,7 +5,7 @@ import { useTopic } from "./wire.js";
 import { counted, Empty, Failure, few, inOrder, Loading, look, shortImage, State, Tabs, useMay, useSome } from "./parts.js";
 import { Icon } from "./icon.js";
 import { Find, found } from "./search.js";
-import { Links, OVER, stateOf } from "./work.js";
+import { Links, modeOf, OVER, stateOf } from "./work.js";
 
 const SHOWN = 50;
 const TONES = ["bad", "warn", "busy", "good", "calm"];
@@ -19,7 +19,7 @@ export const ownName = (one) => one.name.slice(one.name.lastIndexOf("/") + 1);
 /** Returns the state of an app. A running app is not green while it lacks a replica or is being updated. @param {App} app */
 export function appState(app) {
   if (!["running", "starting"].includes(app.state)) return app.state;
-  const states = app.workloads.map(stateOf);
+  const states = app.workloads.map((one) => (one.down && modeOf(one) === "cron" ? "ailing" : stateOf(one)));
   return ["down", "ailing", "updating"].find((state) => states.includes(state)) || app.state;
 }
 
