@@ -29,7 +29,7 @@ from swarmlet.client.swarm import Swarm
 from swarmlet.dask import node_program
 from swarmlet.dask.dashboard import Dashboard
 from swarmlet.dask.failures import Trouble, firewall_hint, not_started
-from swarmlet.dask.request import layout_of, scheduler_node, worker_request
+from swarmlet.dask.request import keep_environment_here, layout_of, scheduler_node, worker_request
 from swarmlet.dask.workloads import DaskWorkload, DaskWorkloads
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.address import parse_address
@@ -84,6 +84,7 @@ class SwarmCluster(Cluster):
     ) -> None:
         self._reporter, self._api = LogReporter(), (swarm or Swarm()).api
         self._owns_api = swarm is None
+        keep_environment_here()
         certificate, key = _new_certificate()
         request, nodes, _ = worker_request(
             self._api, _with_memory(fields, memory), as_lines(requirements), self._reporter, bokeh=dashboard

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import inspect
+import os
 import sys
 import warnings
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import cloudpickle
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
@@ -105,6 +107,16 @@ def worker_request(
         on_partition=OnPartition.STOP,  # a node that is cut off would not hear that the client has gone
     )
     return prepare(api, request, _environment(requirements, reporter, bokeh=bokeh), reporter)
+
+
+def keep_environment_here() -> None:
+    """Pickle ``os.environ`` by name. A copy in a task's globals would take all its secrets to the nodes."""
+
+    def reduce(value: object) -> object:
+        names = (name for name in ("environ", "environb") if value is getattr(os, name, None))
+        return next(((getattr, (os, name)) for name in names), None) or value.__reduce_ex__(2)
+
+    cloudpickle.Pickler.dispatch_table[type(os.environ)] = reduce
 
 
 def layout_of(places: Places) -> node_program.Layout | None:

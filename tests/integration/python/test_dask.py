@@ -192,6 +192,7 @@ def test_tasks_find_files_where_the_project_has_them(run: Run, tmp_path: Path) -
 
 DIFFERENCES = """
 import logging, logging.handlers, os, pathlib, queue, time
+from os import environ
 from swarmlet.dask import SwarmCluster
 import prices
 
@@ -199,7 +200,7 @@ logging.getLogger("swarmlet.client").addHandler(logging.handlers.QueueHandler(wa
 os.environ.update(TZ="Asia/Tokyo", SCALE="10")
 client = SwarmCluster(1, memory="300m", dashboard=False).get_client()
 client.submit(lambda: (os.getenv("SCALE"), pathlib.Path("out.csv").touch())).result()
-print(client.submit(lambda: time.localtime(0).tm_hour).result())
+print(*client.submit(lambda: (time.localtime(0).tm_hour, environ.get("SCALE"))).result())
 print(*client.submit(open, os.path.abspath("main.py")).exception().__notes__)
 pathlib.Path("prices.py").write_text("TAX = 20")
 print(*sorted(warned.get(timeout=30).message.partition(",")[0] for _ in range(3)), sep="\\n")
@@ -211,7 +212,7 @@ def test_tasks_have_the_time_zone_and_other_differences_are_named(run: Run, tmp_
     for line in installed.pinned(["distributed"]):
         pack_installed(installed.name_of(line), tmp_path)
     assert [line.partition(",")[0] for line in run(DIFFERENCES)] == [
-        "9",
+        "9 None",
         "next: the node has only the local files that you list in  files=[...]",
         f"{tmp_path}/prices.py has changed",
         "your code read the environment variable SCALE",
