@@ -66,6 +66,7 @@ def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",
         log_levels={"": logging.root.level, **levels},
+        custom_loggers=[name for name, one in known if name in levels and type(one) is not logging.Logger],
         time_zone=zone,
         zone_file=zone_file.hex(),
         options=library_options.read(),

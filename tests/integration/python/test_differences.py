@@ -163,3 +163,24 @@ mapped(abs, [0], progress=True)
 def test_a_long_preparation_is_announced_if_there_is_no_line_of_progress(tmp_path: Path) -> None:
     write(tmp_path, {"main.py": SLOW})
     assert run(tmp_path, "nodes").stderr.count("preparing packages and files for the nodes") == 1
+
+
+OWN_LOGGER = """
+import logging
+class Log(logging.Logger):
+    unit = "km"
+logging.setLoggerClass(Log)
+log = logging.getLogger("sky")
+logging.setLoggerClass(logging.Logger)
+UNIT = log.unit
+"""
+LOG_LEVELS = """
+import logging, sky
+sky.log.setLevel(10)
+logging.getLogger("sky.io").setLevel(40)
+print(mapped(lambda _: (sky.UNIT, sky.log.level, logging.getLogger("sky.io.fits").getEffectiveLevel()), [0]))
+"""
+
+
+def test_a_library_can_give_its_logger_a_class_of_its_own(tmp_path: Path) -> None:
+    assert on_nodes(tmp_path, LOG_LEVELS, {"sky.py": OWN_LOGGER}) == ("[('km', 10, 40)]\n", "")

@@ -6,7 +6,7 @@ import contextlib
 import logging
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from importlib.machinery import ModuleSpec
 from typing import TypedDict
 
@@ -27,6 +27,7 @@ class Surroundings(TypedDict):
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
         log_levels: The levels that loggers were given.
+        custom_loggers: Those of these loggers that have a class of their own, as Astropy's has.
         time_zone: Its value for ``TZ``; empty to keep the time zone of the node.
         zone_file: The file of that zone in hex, if it has one; a node may have no such files.
         options: The options that it has set in libraries.
@@ -43,6 +44,7 @@ class Surroundings(TypedDict):
     arguments: list[str]
     log_format: str
     log_levels: dict[str, int]
+    custom_loggers: list[str]
     time_zone: str
     zone_file: str
     options: dict[str, dict[str, object]]
@@ -75,12 +77,30 @@ def take(given: Surroundings) -> None:
         with contextlib.suppress(ValueError):  # a format of another style
             logging.basicConfig(format=given["log_format"])
         logging.basicConfig()
-    for name, level in given["log_levels"].items():
-        logging.getLogger(name).setLevel(level)
+    _set_log_levels(given["log_levels"], given["custom_loggers"])
     own = {one.removesuffix(".py") for one in os.listdir() if _is_module(one)}  # noqa: PTH208 - as below
     for name in own & sys.stdlib_module_names:
         sys.modules.pop(name, None)  # the worker has imported the standard one
     _seed()
+
+
+def _set_log_levels(levels: Mapping[str, int], custom: Iterable[str]) -> None:
+    """Set the levels of loggers. That of a ``custom`` one waits until its library has created it."""
+    manager = logging.root.manager
+    waiting = {name for name in custom if not isinstance(manager.loggerDict.get(name), logging.Logger)}
+    for name in levels.keys() - waiting:
+        logging.getLogger(name).setLevel(levels[name])
+    get_logger = manager.getLogger
+
+    def with_level(name: str) -> logging.Logger:
+        logger = get_logger(name)
+        if name in waiting:
+            waiting.discard(name)
+            logger.setLevel(levels[name])
+        return logger
+
+    if waiting:
+        vars(manager)["getLogger"] = with_level
 
 
 def _is_module(name: str) -> bool:
