@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextvars
 import logging
+import sys
 
 logger = logging.getLogger("swarmlet.client")
 
@@ -15,5 +17,8 @@ class LogReporter:
         logger.info(text)
 
     def warn(self, text: str) -> None:
-        """Log a warning."""
-        logger.warning(text)
+        """Log a warning; in a notebook, under the cell that runs now."""
+        if "ipykernel" in sys.modules:  # the context of a background task names the cell that started it
+            contextvars.Context().run(logger.warning, text)
+        else:
+            logger.warning(text)

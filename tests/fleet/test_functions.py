@@ -110,7 +110,8 @@ CELLS = [
     "search = model_selection.GridSearchCV(linear_model.Ridge(), {'alpha': [1, 2]}, n_jobs=-1)",
     "cluster = SwarmCluster(2)\nclient = cluster.get_client()",
     "with joblib.parallel_config(backend='dask'):\n    search.fit([[n] for n in range(20)], range(20))",
-    "client.close()\ncluster.close()",
+    "import os\nos.environ['SCALE'] = '2'",
+    "client.submit(lambda: os.getenv('SCALE')).result()\nclient.close()\ncluster.close()",
 ]  # fmt: skip
 
 
@@ -121,7 +122,21 @@ def test_the_cells_of_a_notebook_see_their_changes(client: Client) -> None:
         with run_kernel() as kernel:
             print([kernel.execute_interactive(cell)["content"]["status"] for cell in {CELLS!r}])
     """
-    assert client.output(program).splitlines()[-1] == repr(["ok"] * len(CELLS))
+    done = client.run(program)
+    assert done.stdout.splitlines()[-1:] == [repr(["ok"] * len(CELLS))], done.stderr
+    assert "read the environment variable SCALE" in done.stderr, "only the running cell's output is shown"
+
+
+def test_libraries_with_their_own_logger_or_precision_work(client: Client) -> None:
+    add_packages(client, "astropy", "mpmath")
+    program = """
+        import mpmath
+        from astropy import units
+        from swarmlet.client import Swarm
+        mpmath.mp.dps = 20
+        print(*Swarm().map(lambda n: f"{(n * units.km).to(units.m)} {mpmath.mpf(n) / 3}", [1]))
+    """
+    assert client.output(program) == f"1000.0 m 0.{'3' * 20}\n"
 
 
 def test_the_example_embeds_texts_with_a_runtime_that_needs_glibc(fleet: Fleet, tmp_path: Path) -> None:

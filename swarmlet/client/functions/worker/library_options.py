@@ -60,6 +60,9 @@ def _of_matplotlib(matplotlib: Any) -> dict[str, object]:
 _LIBRARIES: Final = {
     "decimal": _Library(_of_decimal, _set_decimal),
     "matplotlib": _Library(_of_matplotlib, lambda module, name, value: module.rcParams.update({name: value})),
+    "mpmath": _Library(
+        lambda module: {"prec": module.mp.prec}, lambda module, name, value: setattr(module.mp, name, value)
+    ),
     "numpy": _Library(_of_numpy, _set_numpy),
     "pandas": _Library(_of_pandas, lambda module, name, value: module.set_option(name, value)),
     "sklearn": _Library(

@@ -175,7 +175,9 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
                 name = shown_name(context.services.cluster, row.spec)
                 raise invalid_request(
                     f"{name} has no earlier version to roll back to",
-                    "deploy the version that you want:  stratoswarm deploy FILE",
+                    f"to choose one from  stratoswarm update history {name},  pass  --to N"
+                    if rollout.failed is not None
+                    else "deploy the version that you want:  stratoswarm deploy FILE",
                 )
             step = go_back(row, now_ms)
             earlier = context.services.cluster.version(row.workload_id, step.version).spec
