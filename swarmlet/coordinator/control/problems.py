@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from functools import partial
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.control import nodes
@@ -188,5 +187,5 @@ async def _dated(context: Context, row: WorkloadRecord, one: _Found) -> _Found:
     """Return a failed update with the time of its failure; the rollout has only that of its last step."""
     if not isinstance(one, symptoms.Symptom) or one.kind is not ProblemKind.UPDATE_FAILED:
         return one
-    query = partial(revisions.failed_ms, workload_id=row.workload_id, version=row.rollout.newest)
-    return one._replace(since_ms=await context.reader.read(query) or one.since_ms)
+    failed_ms = await context.reader.read(revisions.failed_ms, row.workload_id, row.rollout.newest)
+    return one._replace(since_ms=failed_ms or one.since_ms)

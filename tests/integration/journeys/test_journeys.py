@@ -35,6 +35,7 @@ FIXED = [
     "container,two-replicas,file,name,admin,kubectl,update,engine-restarted",
     "process,spread,volume,name,local-admin,cli,restore-folder,upgrade",
     "process,one-node,no-data,port,restricted,cli,scale,node-lost",
+    "process,one-node,no-data,port,restricted,cli,exits-at-once,no-event",
     "container,spread,volume,name,admin,cli,migrate,pruned",
     "script,pinned,file,name,operator,library,roll-back,agent-killed",
     "privileged,pinned,volume,front-proxy,admin,library,restore-elsewhere,engine-restarted",

@@ -168,8 +168,11 @@ _EMPTY: Final[dict[object, object]] = {
     queries.past_nodes: (),
     queries.secret: None,
     pasted_files.pasted: None,
+    revisions.failed_ms: None,
     revisions.of_workload: (),
 }
+#: The reads whose first argument is a workload's ID; they are answered for the user's own workloads.
+_OF_A_WORKLOAD: Final = (revisions.failed_ms, revisions.of_workload)
 
 
 class _EmptyStore:
@@ -178,11 +181,11 @@ class _EmptyStore:
     def __init__(self, whole: Store, section: Section) -> None:
         self._whole, self._section = whole, section
 
-    async def read(self, query: object, *given: object, **_options: object) -> Any:
+    async def read(self, query: Any, *given: object, **_options: object) -> Any:
         if query is backup_records.folders:  # for ``name_checks.py``
             return await self._whole.read(backup_records.folders)
-        if query is revisions.of_workload and (workload_id := str(given[0])) in self._section.workloads:
-            return await self._whole.read(revisions.of_workload, workload_id)
+        if query in _OF_A_WORKLOAD and str(given[0]) in self._section.workloads:
+            return await self._whole.read(query, *given)
         return _EMPTY[query]
 
 
