@@ -223,6 +223,7 @@ class Wiring:
             clock,
             LoadSampler(cluster.loads, engine, clock).renew,
             fetch_image=partial(fetch_image, self.members),
+            silent_ms=self.members.silent_ms,
         )
         self.port_checks = PortChecks(
             cluster,

@@ -34,6 +34,8 @@ class Fleet:
         self.registry: ImageNews | None = None
         #: Why new replicas do not start on a node, by its name.
         self.trouble: dict[str, str] = {}
+        #: Since when nodes that still count as ready are cut off, by uid.
+        self.cut_ms: dict[str, int] = {}
         self.stopped: list[AssignmentRecord] = []
         self._wake_ms: dict[str, float] = {}
         for name in names:
@@ -98,7 +100,7 @@ class Fleet:
             if self._is_on(record):
                 self._act(record)
         due = {name for name, at_ms in self._wake_ms.items() if at_ms <= self.now_ms}
-        context = PlanContext(self.now_ms, images=self.images)
+        context = PlanContext(self.now_ms, images=self.images, silent_ms=self._silent_ms)
         decided = plan(cluster, cluster.take_dirty_workloads() | due, context, cluster.take_changed_nodes())
         self._wake_ms = {name: at for name, at in self._wake_ms.items() if name not in decided.decided}
         self._wake_ms.update(dict.fromkeys(decided.later, self.now_ms + (decided.wake_s or 0) * 1000))
@@ -108,6 +110,9 @@ class Fleet:
             cluster.mark_dirty([key.workload_id])
         self._apply(decided)
         return decided
+
+    def _silent_ms(self, node_uid: str) -> int:
+        return self.now_ms - self.cut_ms.get(node_uid, self.now_ms)
 
     def _is_on(self, record: AssignmentRecord) -> bool:
         return self.cluster.nodes[record.node_uid].state is NodeState.READY

@@ -490,6 +490,11 @@ class Members:
             if reading is not None
         }
 
+    def silent_ms(self, node_uid: str) -> float:
+        """Return the milliseconds since a node's last heartbeat; infinity if it has sent none."""
+        (reading,) = self._engine.readings([node_bytes(node_uid)])
+        return float("inf") if reading is None else reading[0]
+
     def output(
         self, node_uid: str, name: str, wanted: Range, *, lines: bool = True
     ) -> AbstractContextManager[Stream]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
@@ -48,6 +48,7 @@ class PlanContext(NamedTuple):
         began_ms: When this coordinator started, as ``now_ms``.
         founded_ms: When the cluster was founded.
         images: The news of the nodes that were asked to fetch images.
+        silent_ms: Returns the milliseconds since a node's last heartbeat.
     """
 
     now_ms: int
@@ -59,6 +60,7 @@ class PlanContext(NamedTuple):
     began_ms: int = 0
     founded_ms: int = 0
     images: Mapping[ImageKey, ImageNews] = {}
+    silent_ms: Callable[[str], float] = lambda _node_uid: 0
 
 
 class Step(enum.Enum):

@@ -63,12 +63,14 @@ class SchedulerLoop:
         renew_loads: Callable[[], None],
         *,
         fetch_image: Fetch,
+        silent_ms: Callable[[str], float] = lambda _node_uid: 0,
     ) -> None:
         self._cluster = cluster
         self._state_writer = state_writer
         self._registry = registry
         self._clock = clock
         self._renew_loads = renew_loads
+        self._silent_ms = silent_ms
         self._images = ImageFetches(cluster, fetch_image, self.wake)
         self._began = clock.boot()
         self._began_ms = clock.wall_ms()
@@ -218,6 +220,7 @@ class SchedulerLoop:
             began_ms=self._began_ms,
             founded_ms=self._cluster.cluster.created_ms,
             images=self._images.news,
+            silent_ms=self._silent_ms,
         )
 
     async def _apply(self, decided: Plan) -> bool:

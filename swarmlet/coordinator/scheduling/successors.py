@@ -68,6 +68,7 @@ class Successors:
             served_ms=_served_ms(cluster, spec),
             sidecars=latest_sidecars(cluster, workload),
             listening=cluster.listening,
+            silent_ms=self.context.silent_ms,
         )
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:

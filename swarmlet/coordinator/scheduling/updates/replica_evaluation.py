@@ -77,6 +77,7 @@ class Now(NamedTuple):
         sidecars: For each replica that has sidecars, the one that an update waits for longest.
         stranded: The replicas that stay on a node with a notice of interruption, because no other node fits.
         listening: Whether the assignments that should listen do so, by id; ``None`` until one was tried.
+        silent_ms: Returns the milliseconds since a node's last heartbeat.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -93,6 +94,7 @@ class Now(NamedTuple):
     sidecars: Mapping[int, Sidecar] = {}
     stranded: frozenset[int] = frozenset()
     listening: Mapping[str, bool | None] = {}
+    silent_ms: Callable[[str], float] = lambda _node_uid: 0
 
 
 class Copy(NamedTuple):

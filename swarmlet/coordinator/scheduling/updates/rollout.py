@@ -7,6 +7,7 @@ after its coordinator was killed. Laws, tested as properties:
 * an old copy is stopped only if its successor runs, or fits a node once the old one is gone;
 * a healthy replica of the wanted version is never stopped by an update;
 * a replica whose node is away is no canary and holds up no other; it follows when the node is back;
+* a canary passes only once its node has sent a heartbeat after ``healthy_for``;
 * a version fails only for what it did itself (``failures.py``), and then the last good one returns;
 * a move whose new copy does not become healthy ends, and the old copy stays where it is.
 
@@ -43,6 +44,8 @@ from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, ow
 
 #: Phases in which the wanted version may still fail.
 _ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})
+#: Seconds between two checks for the heartbeat that confirms a canary.
+_HEARTBEAT_POLL_S: Final = 0.5
 
 
 class Next(NamedTuple):
@@ -123,9 +126,15 @@ class _Exchange:
         self._unsteady: list[Copy] = []
         self._steady_since_ms = observed.now_ms - int(workload.spec.update.healthy_for_s * 1000)
         for copy in copies:
-            is_steady = copy.well and copy.since_ms <= self._steady_since_ms
+            is_steady = copy.well and copy.since_ms + self._unseen_ms(copy) <= self._steady_since_ms
             (self._old if copy.stale else self._steady if is_steady else self._unsteady).append(copy)
         self._waits: list[Wait] = []
+
+    def _unseen_ms(self, copy: Copy) -> float:
+        """Return how long a canary's node has been silent: it may have crashed unnoticed in that time."""
+        if self._workload.rollout.phase is not Phase.CANARY or copy.stale or copy.node is None:
+            return 0
+        return self._observed.silent_ms(copy.node.node_uid)
 
     def step(self) -> Next:
         workload, observed = self._workload, self._observed
@@ -188,7 +197,8 @@ class _Exchange:
     def _delays_s(self) -> Iterator[float]:
         """Yield the seconds until a replica counts as steady, or as late."""
         workload, now_ms = self._workload, self._observed.now_ms
-        yield from ((copy.since_ms - self._steady_since_ms) / 1000 for copy in self._unsteady if copy.well)
+        left_ms = (copy.since_ms - self._steady_since_ms for copy in self._unsteady if copy.well)
+        yield from (one / 1000 if one > 0 else _HEARTBEAT_POLL_S for one in left_ms)
         if workload.rollout.phase in _ON_TRIAL:
             yield from (
                 (end_ms - now_ms) / 1000 for _, end_ms in failures.deadlines(workload, self._unsteady)

@@ -197,6 +197,22 @@ def test_a_canary_is_a_node_that_is_there_and_the_others_follow_when_they_are_ba
     assert (fleet.serving(), fleet["w"].rollout.phase) == ([(name, 2) for name in "abc"], Phase.SETTLED)
 
 
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_canary_does_not_pass_while_its_node_is_silent(returns) -> None:
+    fleet = running(mode=Mode.DAEMON, update=UpdatePolicy(canary=1, max_unavailable=2))
+    fleet.update(command=("serve", "2"))
+    fleet.run(8)
+    fleet.cut_ms["uid-a"] = fleet.now_ms
+    fleet.run()
+    assert fleet.serving() == [("a", 2), ("b", 1), ("c", 1)]
+    if returns:
+        fleet.cut_ms.clear()
+    else:
+        fleet.power("a", on=False)
+    fleet.run(8)
+    assert fleet.serving() == ([("a", 2), ("b", 2), ("c", 2)] if returns else [("b", 2), ("c", 1)])
+
+
 def test_a_version_that_reached_all_nodes_that_are_there_is_the_one_to_go_back_to() -> None:
     fleet = running(mode=Mode.DAEMON)
     fleet.power("c", on=False)
