@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import functools
+import importlib
 import itertools
 import marshal
 import operator
@@ -91,7 +92,7 @@ class _Call(NamedTuple):
 class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
     """Pickles by value what has a name only in this program."""
 
-    def reducer_override(self, value: Any) -> Any:  # noqa: PLR0911 - one for each kind
+    def reducer_override(self, value: Any) -> Any:  # noqa: C901, PLR0911 - one for each kind
         """Return how a value is rebuilt."""
         if isinstance(value, CodeType):  # cloudpickle would drop the name of its file, which tracebacks need
             return marshal.loads, (marshalled(value),)
@@ -99,6 +100,8 @@ class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return getattr, (sys.modules[shared[0]], shared[1])
         if value is os.environ:  # a copy would take all secrets in it to the nodes
             return getattr, (os, "environ")
+        if _is_custom_module(value):
+            return importlib.import_module, (value.__name__,)
         if type(value) is WeakKeyDictionary:  # ``functools.singledispatch`` has one
             return WeakKeyDictionary, (dict(value),)
         if isinstance(value, _CACHED) and _is_local(value):  # the copy begins with an empty cache
@@ -336,6 +339,13 @@ def _find_in(modules: Iterable[str], marker: object) -> tuple[ModuleType, str] |
                 if value is marker and key != "_":
                     return module, key
     return None
+
+
+def _is_custom_module(value: object) -> bool:
+    """Return whether a value is an imported module with a class of its own, which cloudpickle refuses."""
+    if type(value) is ModuleType or not issubclass(type(value), ModuleType):
+        return False
+    return sys.modules.get(getattr(value, "__name__", "")) is value
 
 
 def _is_local(value: Any) -> bool:

@@ -166,7 +166,8 @@ def test_a_long_preparation_is_announced_if_there_is_no_line_of_progress(tmp_pat
 
 
 OWN_LOGGER = """
-import logging
+import logging, sys
+sys.modules[__name__].__class__ = type("Lazy", (type(sys),), {})
 class Log(logging.Logger):
     unit = "km"
 logging.setLoggerClass(Log)
@@ -182,5 +183,5 @@ print(mapped(lambda _: (sky.UNIT, sky.log.level, logging.getLogger("sky.io.fits"
 """
 
 
-def test_a_library_can_give_its_logger_a_class_of_its_own(tmp_path: Path) -> None:
+def test_a_library_can_give_its_logger_and_its_module_classes_of_their_own(tmp_path: Path) -> None:
     assert on_nodes(tmp_path, LOG_LEVELS, {"sky.py": OWN_LOGGER}) == ("[('km', 10, 40)]\n", "")
