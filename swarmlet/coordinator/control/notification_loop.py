@@ -24,6 +24,7 @@ from swarmlet.coordinator.views.problems.symptoms import Stranded, Symptom
 from swarmlet.errors import SwarmletError
 from swarmlet.model.membership import PAST
 from swarmlet.model.rollout import EXCHANGING
+from swarmlet.model.spec import Mode
 
 logger = logging.getLogger(__name__)
 
@@ -89,7 +90,9 @@ class NotificationLoop:
         for row in cluster.workloads.values():
             if not row.stopping and (name := shown_name(cluster, row.spec)) in watched:
                 present.add(name)
-                if row.rollout.phase in EXCHANGING or is_starting(status_of(self._services, row), now_ms):
+                # A schedule starts at each run, and its problem lasts until one succeeds anyway.
+                is_new = is_starting(status_of(self._services, row), now_ms)
+                if row.rollout.phase in EXCHANGING or (is_new and row.spec.mode is not Mode.CRON):
                     unproven.add(name)
         return Subjects(unproven, present)
 

@@ -18,6 +18,7 @@ from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
+from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.health.rules import with_output
 from tests.fakes.mesh import QuietMesh
@@ -117,6 +118,27 @@ async def test_a_restart_repeats_nothing_and_forgets_nothing(opened) -> None:
         assert await home.titles(70) == ["Resolved: the backup of db failed"]
         home.restart()
         assert await home.titles(200) == []
+
+
+async def test_a_schedule_that_runs_every_minute_is_resolved_and_reported_again(opened, monkeypatch) -> None:
+    async with opened() as (home, client):
+        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        monkeypatch.setattr(client.parts.clock, "wall_ms", home.wall_ms)
+        job = {
+            "name": "dump",
+            "kind": "process",
+            "command": ["true"],
+            "mode": "cron",
+            "schedule": "* * * * *",
+        }
+        (key,) = await started(client, job)
+        for runs, code in enumerate((1, 0, 0, 0, 1)):
+            await observe(client, key, AssignmentState.RUNNING, restarts=runs)
+            await home.titles(10)
+            run = Ran(home.wall_ms() // 1000, home.wall_ms(), f"exit code {code}", code, failed=bool(code))
+            await observe(client, key, AssignmentState.PREPARING, restarts=runs + 1, runs=(run,))
+            await home.titles(50)
+        assert [one.title.split()[1] for one in home.sent] == ["The", "Resolved:", "Again:"]
 
 
 async def test_a_service_that_keeps_ending_is_one_message(opened) -> None:
