@@ -12,7 +12,8 @@ from tests.fakes.waiting import eventually
 from tests.integration.harness import World, free_port
 from tests.readme import ROOT
 
-#: A node that is away is no fault. Left out: answers that never end, a restart, the loss of the own token.
+#: A node that is away is no fault. Left out: answers that never end, a restart, and the loss of the
+#: token or the port that the test uses.
 CONFIG = """
 [checks.not_a_server_error]
 expected-statuses = ["2xx", "4xx", "503"]
@@ -21,7 +22,7 @@ expected-statuses = ["2xx", "4xx", "503"]
 follow = "false"
 
 [[operations]]
-include-name = ["GET /v1/stream", "POST /v1/coordinators/group"]
+include-name = ["GET /v1/stream", "POST /v1/coordinators/group", "POST /v1/cluster/api"]
 enabled = false
 
 [[operations]]
