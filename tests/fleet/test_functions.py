@@ -123,6 +123,7 @@ def test_the_cells_of_a_notebook_see_their_changes(client: Client) -> None:
             print([kernel.execute_interactive(cell)["content"]["status"] for cell in {CELLS!r}])
     """
     done = client.run(program)
+    assert done.returncode == 0, done.stderr
     assert done.stdout.splitlines()[-1:] == [repr(["ok"] * len(CELLS))], done.stderr
     assert "read the environment variable SCALE" in done.stderr, "only the running cell's output is shown"
 
