@@ -22,6 +22,7 @@ from swarmlet.client.environment.preparation import (
     prepare,
     python_request,
 )
+from swarmlet.client.functions.pickler import reduced_environment
 from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.session import time_zone
 from swarmlet.client.functions.worker import project, watch
@@ -110,11 +111,10 @@ def worker_request(
 
 
 def keep_environment_here() -> None:
-    """Pickle ``os.environ`` by name. A copy in a task's globals would take all its secrets to the nodes."""
+    """Make Dask pickle ``os.environ`` by name, as ``map`` does."""
 
     def reduce(value: object) -> object:
-        names = (name for name in ("environ", "environb") if value is getattr(os, name, None))
-        return next(((getattr, (os, name)) for name in names), None) or value.__reduce_ex__(2)
+        return reduced_environment(value) or value.__reduce_ex__(2)
 
     cloudpickle.Pickler.dispatch_table[type(os.environ)] = reduce
 

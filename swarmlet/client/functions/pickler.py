@@ -98,8 +98,8 @@ class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
             return marshal.loads, (marshalled(value),)
         if (shared := _SHARED_GENERATORS.get(type(value).__name__)) and value is _attribute(*shared):
             return getattr, (sys.modules[shared[0]], shared[1])
-        if value is os.environ:  # a copy would take all secrets in it to the nodes
-            return getattr, (os, "environ")
+        if by_name := reduced_environment(value):
+            return by_name
         if _is_custom_module(value):
             return importlib.import_module, (value.__name__,)
         if type(value) is WeakKeyDictionary:  # ``functools.singledispatch`` has one
@@ -338,6 +338,15 @@ def _find_in(modules: Iterable[str], marker: object) -> tuple[ModuleType, str] |
             for key, value in [*vars(module).items()]:
                 if value is marker and key != "_":
                     return module, key
+    return None
+
+
+def reduced_environment(value: object) -> tuple[object, ...] | None:
+    """Pickle this process's environment by name: a copy would take all its secrets to the nodes."""
+    if value is os.environ:
+        return getattr, (os, "environ")
+    if os.supports_bytes_environ and value is os.environb:
+        return getattr, (os, "environb")
     return None
 
 

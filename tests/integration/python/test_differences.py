@@ -165,6 +165,11 @@ def test_a_long_preparation_is_announced_if_there_is_no_line_of_progress(tmp_pat
     assert run(tmp_path, "nodes").stderr.count("preparing packages and files for the nodes") == 1
 
 
+def test_the_environment_as_bytes_stays_on_this_machine_too(tmp_path: Path) -> None:
+    main = "from os import environb as env\nenv[b'KEY'] = b'1'\nprint(mapped(lambda _: env.get(b'KEY'), [0]))"
+    assert on_nodes(tmp_path, main)[0] == "[None]\n"
+
+
 OWN_LOGGER = """
 import logging, sys
 sys.modules[__name__].__class__ = type("Lazy", (type(sys),), {})
