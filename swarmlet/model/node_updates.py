@@ -83,7 +83,7 @@ class Step(msgspec.Struct, frozen=True, gc=False):
         stage: The step.
         since_ms: Its time, in Unix milliseconds.
         wave: The last wave that the node was in, from 1; 0 for none.
-        interruptions: How many of its trials were interrupted.
+        interruptions: How many attempts broke off, before or during the trial of the new version.
         reason: Why it failed, was refused or is tried again, as a sentence about the node.
     """
 

@@ -28,7 +28,8 @@ from swarmlet.model.updates import SETTLE_S, UpdateStatus
 KEPT_AFTER_S: Final = SETTLE_S + 3
 #: Seconds beyond its trial in which a node has to be back with one version or the other.
 RETURN_S: Final = 120
-#: Interrupted trials after which a node has failed: the new version may be what takes it down.
+#: Interrupted attempts after which a node has failed, if the last one broke off while the new version ran:
+#: that version may be what takes the node down.
 MOST_INTERRUPTIONS: Final = 3
 #: Seconds on one connection before a node is asked again after ``MOST_INTERRUPTIONS`` broken requests.
 STABLE_S: Final = 60
@@ -258,7 +259,7 @@ def _overdue(now: Situation, node: Node, step: Step) -> Step | None:
 def _interrupted(step: Step, reason: str) -> Step:
     count = step.interruptions + 1
     if count >= MOST_INTERRUPTIONS:
-        reason = f"the test period of the new version was interrupted {count} times: {reason}"
+        reason = f"{count} attempts were interrupted, the last one while the new version ran: {reason}"
         return replace(step, stage=Stage.FAILED, interruptions=count, reason=reason)
     return replace(
         step,
