@@ -21,6 +21,8 @@ class NodeState(enum.StrEnum):
         return "not responding" if self is NodeState.SUSPECT else self.value
 
 
+#: States in which a node holds its lease.
+ONLINE = frozenset({NodeState.READY, NodeState.SUSPECT})
 #: Final states: a node that left or was removed joins again as a new node.
 PAST = frozenset({NodeState.LEFT, NodeState.REVOKED})
 

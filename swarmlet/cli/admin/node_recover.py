@@ -17,7 +17,7 @@ from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error
 from swarmlet.model.backups import RecoverRequest, RecoveryState, RecoveryView, TransferView
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 
 
@@ -79,7 +79,7 @@ def _show(views: Sequence[RecoveryView], render: Renderer) -> None:
 
 def _is_online(node: str, api: Api) -> bool:
     """Return whether a node has only lost its data, or a new device has taken its place."""
-    return api.nodes.get(node).state in {NodeState.READY, NodeState.SUSPECT}
+    return api.nodes.get(node).state in ONLINE
 
 
 def _ask(node: str, planned: Sequence[RecoveryView], api: Api, render: Renderer) -> None:

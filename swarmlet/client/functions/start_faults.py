@@ -8,7 +8,7 @@ from typing import Final
 from swarmlet.client import wait
 from swarmlet.client.python_wording import in_python
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
 
@@ -47,7 +47,7 @@ def of_node(view: WorkloadView, node: str, waited_s: float) -> SwarmletError | N
         return (
             no_worker(view.reason, f"stratoswarm nodes inspect {node}", node) if waited_s > _ROOM_S else None
         )
-    if replica.node_state not in {NodeState.READY, NodeState.SUSPECT}:
+    if replica.node_state not in ONLINE:
         return of_absent(node, replica.node_state or NodeState.DOWN)
     if replica.state is AssignmentState.FAILED or _is_broken(replica, {}):
         return no_worker(replica.reason, _logs(view), node)

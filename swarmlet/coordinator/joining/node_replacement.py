@@ -15,7 +15,7 @@ from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.errors import invalid_request
 from swarmlet.model.constraints import explain, parse_constraint
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import ONLINE, PAST, Availability, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import MintRequest
@@ -51,7 +51,7 @@ def inheriting(request: MintRequest, node: NodeRecord, ceiling: Ceiling) -> Mint
 
 def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
     """Yield what the replacement of a node will do that its owner may not expect."""
-    if node.state in {NodeState.READY, NodeState.SUSPECT}:
+    if node.state in ONLINE:
         yield (
             f"{node.name} is still connected: when the new device joins, the old node is removed and stops"
             " its workloads"

@@ -492,8 +492,8 @@ class Members:
 
     def silent_ms(self, node_uid: str) -> float:
         """Return the milliseconds since a node's last heartbeat; infinity if it has sent none."""
-        (reading,) = self._engine.readings([node_bytes(node_uid)])
-        return float("inf") if reading is None else reading[0]
+        heartbeat = self.heartbeats([node_uid]).get(node_uid)
+        return float("inf") if heartbeat is None else heartbeat[0]
 
     def output(
         self, node_uid: str, name: str, wanted: Range, *, lines: bool = True

@@ -20,7 +20,7 @@ from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.reassignment_hold import Brake, Suspension
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import NodeTransition, SuspectNodes
-from swarmlet.model.membership import NodeState, may_follow
+from swarmlet.model.membership import ONLINE, NodeState, may_follow
 from swarmlet.model.records import NodeRecord
 
 #: Most nodes in one command, so that none blocks the store for long, or fills its reserve.
@@ -33,7 +33,6 @@ STATE_OF = {
     "suspect": NodeState.SUSPECT,
     "lost": NodeState.DOWN,
 }
-_LEASED = frozenset({NodeState.READY, NodeState.SUSPECT})
 #: A node that went down at most so long before a start may have been cut off from the last leader only.
 _JUST_LAPSED_MS = 60_000
 
@@ -99,7 +98,7 @@ class NodeStates:
         for node in nodes:
             if node.state is NodeState.DOWN and at_ms - node.state_since_ms <= _JUST_LAPSED_MS:
                 just_lapsed.append(node.node_uid)
-            if node.state not in _LEASED:
+            if node.state not in ONLINE:
                 continue
             expected.append(node.node_uid)
             self._mark_away(node, self._away_since(node, now, 0))

@@ -14,7 +14,7 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.restores import Restore
 
@@ -74,7 +74,7 @@ def hold_after(
         lease_ms: The length of a lease; no singleton moves in less time.
         long_lease_ms: The length of a lease in low-data mode.
     """
-    leased = (node.node_uid for node in nodes if node.state in {NodeState.READY, NodeState.SUSPECT})
+    leased = (node.node_uid for node in nodes if node.state in ONLINE)
     is_first_start = restore is not None and absence.start < restore.at_ms
     has_long_leases = is_first_start and any(LONG_LEASE in node.labels for node in nodes)
     return SingletonHold(

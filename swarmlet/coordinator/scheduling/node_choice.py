@@ -14,8 +14,8 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.scoring import shown
 from swarmlet.coordinator.scheduling.volume_affinity import why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF, Replicas, is_finishing, is_live
-from swarmlet.model.membership import Availability
+from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live
+from swarmlet.model.membership import ONLINE, Availability
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
@@ -88,7 +88,7 @@ def _may_stay(cluster: ClusterState, workload: WorkloadRecord, record: Assignmen
     return (
         node is not None
         and bool(node.notice)
-        and node.state in HEARD_OF
+        and node.state in ONLINE
         and node.availability is not Availability.DRAINING
         and record.replica in workload.numbers
         and record.replica not in workload.rollout.kept

@@ -17,14 +17,13 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import DASHBOARD, DASHBOARD_ROUTE, stopped_claimants
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
 from swarmlet.coordinator.state.targets import Backend, Target, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
 from swarmlet.model.features import NETWORK
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import ONLINE, PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
 from swarmlet.model.states import AssignmentState
@@ -183,12 +182,7 @@ class NetworkState:
     def ports_of(self, record: AssignmentRecord, *, unready: bool = False) -> tuple[int, ...] | None:
         """Return the ports at which a replica takes connections; ``None`` until its node has reported."""
         node = self._cluster.nodes.get(record.node_uid)
-        if (
-            record.stop
-            or record.state is not AssignmentState.RUNNING
-            or not node
-            or node.state not in HEARD_OF
-        ):
+        if record.stop or record.state is not AssignmentState.RUNNING or not node or node.state not in ONLINE:
             return ()
         report = self.reports_of(record.workload_id).get(record.node_uid)
         if report is None:

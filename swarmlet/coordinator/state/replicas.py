@@ -8,7 +8,7 @@ from typing import Any
 
 from swarmlet.errors import Code
 from swarmlet.model.causes import cause_of
-from swarmlet.model.membership import PAST, Availability, NodeState
+from swarmlet.model.membership import ONLINE, PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -21,8 +21,6 @@ ENDED_ITSELF = frozenset({AssignmentState.SUCCEEDED, AssignmentState.FAILED})
 
 #: For a restricted user, the uid of a node that lost their label after it got one of their replicas.
 ELSEWHERE = "elsewhere"
-#: States of nodes that are in contact with the cluster.
-HEARD_OF = frozenset({NodeState.READY, NodeState.SUSPECT})
 _NO_SERVICES = frozenset({Mode.BATCH, Mode.CRON, Mode.DAEMON})
 _ENDED_MOST = 256
 
@@ -128,12 +126,12 @@ def is_finishing(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
 def is_well(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:
     """Return whether a replica runs and is healthy by its last report."""
     is_running = record.state is AssignmentState.RUNNING
-    return is_running and was_in_place(record, spec) and node is not None and node.state in HEARD_OF
+    return is_running and was_in_place(record, spec) and node is not None and node.state in ONLINE
 
 
 def is_in_place(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:
     """Return whether a replica is in order: healthy, or ready on its node for the next cron job."""
-    return was_in_place(record, spec) and node is not None and node.state in HEARD_OF
+    return was_in_place(record, spec) and node is not None and node.state in ONLINE
 
 
 def was_in_place(record: AssignmentRecord, spec: WorkloadSpec) -> bool:

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet.coordinator.state.replicas import ELSEWHERE, ENDED_ITSELF, HEARD_OF, Replicas, is_live, is_well
+from swarmlet.coordinator.state.replicas import ELSEWHERE, ENDED_ITSELF, Replicas, is_live, is_well
 from swarmlet.model.causes import NO_CAUSE, Cause, Why, cause_of, names_error
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
@@ -89,7 +89,7 @@ def is_down(
 ) -> bool:
     """Return whether a workload has replicas that have not ended, and all are on nodes that are down."""
     homes = {record.node_uid: nodes.get(record.node_uid) for record in current if is_live(record)}
-    may_run = ELSEWHERE in homes or any(node and node.state in HEARD_OF for node in homes.values())
+    may_run = ELSEWHERE in homes or any(node and node.state in ONLINE for node in homes.values())
     return bool(homes) and not (workload.stopping or may_run)
 
 

@@ -14,7 +14,6 @@ from typing import IO, Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.backups import PATIENCE_S
 from swarmlet.coordinator.transfers.jobs import Job
@@ -33,6 +32,7 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.backups import INTERRUPTED
 from swarmlet.model.features import BACKUP_PARTS
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import is_digest
 from swarmlet.model.records import NodeRecord
 from swarmlet.transfer.archive import check_archive
@@ -94,7 +94,7 @@ def unless_down(steps: Steps, node: NodeRecord, target: AnyTarget) -> Open:
 
     def checked() -> contextlib.AbstractAsyncContextManager[Carrier]:
         state = steps.cluster.nodes.get(node.node_uid, node).state
-        if state not in HEARD_OF:
+        if state not in ONLINE:
             raise error(Code.TRANSFER_FAILED, detail=f"{node.name} is {state}")
         return steps.opener(node.node_uid, target)()
 

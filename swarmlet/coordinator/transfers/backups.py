@@ -11,7 +11,6 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.offsite_copier import misses_folder
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import (
@@ -31,7 +30,7 @@ from swarmlet.model.backup_layout import COORDINATOR, protection_warning
 from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest, refuse_updated
 from swarmlet.model.features import EXACT_COPIES, TRANSFERS
 from swarmlet.model.in_place import why_not_backed_up, why_not_copied
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -47,7 +46,7 @@ PATIENCE_S: Final = 300.0
 
 def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     """Return why volumes cannot be copied from a node or to it now; empty when they can."""
-    if node.state not in HEARD_OF:
+    if node.state not in ONLINE:
         return f"{node.name} is {node.state}"
     if node.node_uid not in cluster.features:
         return f"{node.name} has not connected since the coordinator started"
@@ -162,7 +161,7 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
     found: dict[str, Open] = {COORDINATOR: lambda: description_of(steps, application)}
     for node_uid, on_node in owners.items():
         node = cluster.nodes[node_uid]
-        if node.state not in HEARD_OF or node_uid not in cluster.features:
+        if node.state not in ONLINE or node_uid not in cluster.features:
             raise error(
                 Code.NODE_UNREACHABLE,
                 node=node.name,

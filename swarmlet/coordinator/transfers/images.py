@@ -8,12 +8,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.coordinator.transfers.application_lookup import node_of
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, error
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.oci import short_name
 from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.records import ImageRecord, NodeRecord, WorkloadRecord
@@ -63,7 +63,7 @@ async def images_of(steps: Steps, rows: Iterable[WorkloadRecord]) -> Ran:
     for row in rows:
         spec, pulled = row.spec, row.spec.pulled or Pulled()
         nodes = filter(None, (node_of(steps.cluster, row, number) for number in row.numbers))
-        node = next((node for node in nodes if node.state in HEARD_OF), None)
+        node = next((node for node in nodes if node.state in ONLINE), None)
         digests = pulled.steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
         if node is not None and _goes_by_tag(spec):
             image = await _image_that_ran(steps, row, node)

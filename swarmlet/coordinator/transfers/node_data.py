@@ -12,11 +12,10 @@ from swarmlet.coordinator.state.backup_folders import backup_node_state, is_back
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, predecessors
 from swarmlet.coordinator.state.names import is_over
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.coordinator.transfers.application_lookup import Application, application_of, node_of, owner_of
 from swarmlet.model import proxy_workload
-from swarmlet.model.membership import PAST
+from swarmlet.model.membership import ONLINE, PAST
 from swarmlet.model.offsite import OFFSITE_APP, is_offsite
 from swarmlet.model.pins import is_pinned_to
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -86,7 +85,7 @@ def _is_stranded(cluster: ClusterState, row: WorkloadRecord, node: NodeRecord) -
         return False
     demand = demand_of(row.spec)
     others = (
-        one for one in cluster.nodes.values() if one.state in HEARD_OF and not unmet(demand.constraints, one)
+        one for one in cluster.nodes.values() if one.state in ONLINE and not unmet(demand.constraints, one)
     )
     members = filter(None, (cluster.groups.find(one.node_uid) for one in others))
     return all(barred(demand, group.facts) for _, group in members)
@@ -122,7 +121,7 @@ def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms
     if oldest.verified.node_uid == node.node_uid:
         return f"{age}, but also stored on {node.name}"
     state = backup_node_state(cluster, oldest)
-    if state is None or state in HEARD_OF:
+    if state is None or state in ONLINE:
         return f"{age}, verified"
     how = "was removed" if state in PAST else f"is {state.in_words}"
     return f"{age}, but stored on {cluster.called(oldest.verified.node_uid)}, which {how}"

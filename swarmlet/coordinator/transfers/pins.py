@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers.application_lookup import home_for
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import sources_of
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.pins import is_pinned_to, pin_of, without_pins
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest
@@ -55,7 +55,7 @@ def new_pins(
 
 def _is_there(cluster: ClusterState, node: NodeRecord) -> bool:
     """Return whether a node has connected, and is not down: a restored cluster waits for lost nodes."""
-    return node.state in HEARD_OF and node.node_uid in cluster.features
+    return node.state in ONLINE and node.node_uid in cluster.features
 
 
 def _other_node(
@@ -63,7 +63,7 @@ def _other_node(
 ) -> NodeRecord | None:
     """Return a node for replicas that are pinned to one that is down, was removed, or is unknown here."""
     specs = [*group.values()]
-    present = (node for node in cluster.nodes.values() if node.state in HEARD_OF)
+    present = (node for node in cluster.nodes.values() if node.state in ONLINE)
     if not any(map(pin_of, specs)) or any(is_pinned_to(spec, node) for node in present for spec in specs):
         return None
     free = [replace(spec, constraints=without_pins(spec.constraints)) for spec in specs]

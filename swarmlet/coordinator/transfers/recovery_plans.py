@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.transfers.application_lookup import node_of, owners_by_node, volumes_on
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.node_data import OWN_APPS, AppOnNode
 from swarmlet.coordinator.transfers.restore_plans import group_of, stand_in
 from swarmlet.model.backups import RecoveryState, RecoveryView
 from swarmlet.model.in_place import why_not_copied
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.pins import is_pinned_to, without_pins
@@ -86,7 +86,7 @@ def target_for(
     moving = _moving(app, lost)
     rows = (row for row in app.application.workloads if row.spec.volumes and (row.spec.name, 0) in moving)
     homes = filter(None, (node_of(cluster, row, number) for row in rows for number in row.numbers))
-    if not app.volumes and (home := next((node for node in homes if node.state in HEARD_OF), None)):
+    if not app.volumes and (home := next((node for node in homes if node.state in ONLINE), None)):
         return home  # an interrupted recovery has restored its data already
     if wanted is None:
         found = stand_in(cluster, pool, moving.values(), lost)

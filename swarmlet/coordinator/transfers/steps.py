@@ -19,7 +19,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.old_copies import without_late_uses
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
@@ -36,6 +36,7 @@ from swarmlet.link.stream_targets import (
     ProgressTarget,
     ReceiveTarget,
 )
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
 from swarmlet.model.workload import longest_stop_s
@@ -166,7 +167,7 @@ class Steps:
         await self.state_writer.apply(PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, stop=stop))
 
         def reachable() -> list[AssignmentRecord]:
-            return [record for record in live() if self.cluster.nodes[record.node_uid].state in HEARD_OF]
+            return [record for record in live() if self.cluster.nodes[record.node_uid].state in ONLINE]
 
         if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
             raise error(

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from swarmlet.clock import spoken
 from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -103,7 +104,7 @@ def present_replicas(cluster: ClusterState, row: WorkloadRecord) -> list[Assignm
     """Return the wanted replicas that have not ended, on nodes that are in contact."""
     latest = filter(None, map(cluster.latest(row.workload_id).get, row.numbers))
     live = ((one, cluster.nodes.get(one.node_uid)) for one in latest if is_live(one) and not one.stop)
-    return [record for record, node in live if node and node.state in HEARD_OF]
+    return [record for record, node in live if node and node.state in ONLINE]
 
 
 def counted_down(text: str, record: AssignmentRecord, now_ms: int) -> str:

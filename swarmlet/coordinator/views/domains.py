@@ -13,10 +13,10 @@ from swarmlet.coordinator.state.domains import Site, place_of, proxy_addresses, 
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.notes import Note
@@ -165,7 +165,7 @@ class Domains:
         row, node = self._row, self._node
         if row is None:
             return _Verdict(DomainState.FAILED, _OFF)
-        if node is not None and node.state not in HEARD_OF:
+        if node is not None and node.state not in ONLINE:
             return _Verdict(DomainState.FAILED, f"{node.name}, which runs the proxy, is {node.state}")
         if node is None or proxy_replica(self._cluster, [row]) is None:
             if loss_of(self._cluster, row, 0):

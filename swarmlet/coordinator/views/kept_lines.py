@@ -10,8 +10,9 @@ from typing import NamedTuple
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import BEGINNING
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.log_lines import Joiner, Line, LineKind, Range, Seen, encode
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 
 #: Most nodes in a remark.
@@ -30,11 +31,11 @@ def not_here_yet(
         record.node_uid for number, record in latest.items() if is_live(record) and replica in {None, number}
     }
     nodes = (cluster.nodes[uid] for uid in live if uid in cluster.nodes)
-    names = sorted(node.name for node in nodes if node.state not in HEARD_OF)
+    names = sorted(node.name for node in nodes if node.state not in ONLINE)
     verb = "is offline" if len(names) == 1 else "are offline"
     if not names:
         connected = (cluster.nodes[uid] for uid in silent if uid in cluster.nodes)
-        names = sorted(node.name for node in connected if node.state in HEARD_OF)
+        names = sorted(node.name for node in connected if node.state in ONLINE)
         verb = "does not respond" if len(names) == 1 else "do not respond"
     if not names:
         return ""

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_well
+from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.state.service_directory import (
     MOST_TARGETS,
     Missed,
@@ -27,6 +27,7 @@ from swarmlet.coordinator.state.service_directory import (
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves
 from swarmlet.link.network_messages import Names, NetworkReport, route_ports
 from swarmlet.model.features import NETWORK
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.views import NetworkView, ReachView
@@ -101,7 +102,7 @@ def _current_reports(
 ) -> dict[str, NetworkReport]:
     """Return the reports about a workload from the nodes that are neither hidden nor away."""
     reports, nodes = network.reports_of(row.workload_id).items(), cluster.nodes
-    return {uid: report for uid, report in reports if uid in nodes and nodes[uid].state in HEARD_OF}
+    return {uid: report for uid, report in reports if uid in nodes and nodes[uid].state in ONLINE}
 
 
 def _is_visible(cluster: ClusterState, target: Target) -> bool:

@@ -17,7 +17,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_live, was_in_place
+from swarmlet.coordinator.state.replicas import is_live, was_in_place
 from swarmlet.coordinator.state.workload_status import (
     WorkloadStatus,
     has_failed_update,
@@ -29,7 +29,7 @@ from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Phase, UpdateView
 from swarmlet.model.spec import Mode
@@ -256,7 +256,7 @@ def _state_of(node_uid: str, nodes: Mapping[str, NodeRecord]) -> NodeState | Non
 def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> AssignmentView:
     nodes, spec = cluster.nodes, cluster.version(record.workload_id, record.version).spec
     node = nodes.get(record.node_uid)
-    is_current = not is_live(record) or node is None or node.state in HEARD_OF
+    is_current = not is_live(record) or node is None or node.state in ONLINE
     return AssignmentView(
         assignment_id=record.assignment_id,
         replica=record.replica,

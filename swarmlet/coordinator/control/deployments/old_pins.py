@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.errors import invalid_request
 from swarmlet.model.constraints import Constraint
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.in_place import sources_of
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.offsite import is_offsite
 from swarmlet.model.pins import is_pinned_to, pin_of, without_pins
 from swarmlet.model.records import WorkloadRecord
@@ -44,7 +44,7 @@ def corrected(cluster: ClusterState, earlier: WorkloadSpec, row: WorkloadRecord)
     """Return an earlier version with today's pin, if its own node is gone or no longer has the data."""
     if not _new_pin(earlier, row) or sources_of([earlier]):  # folders that are mounted in place cannot move
         return earlier
-    is_there = any(is_pinned_to(earlier, node) and node.state in HEARD_OF for node in cluster.nodes.values())
+    is_there = any(is_pinned_to(earlier, node) and node.state in ONLINE for node in cluster.nodes.values())
     pin = pin_of(row.spec)
     if (is_there or not pin) and not _moved_volume(cluster, earlier):
         return earlier
@@ -59,7 +59,7 @@ def _new_pin(spec: WorkloadSpec, row: WorkloadRecord | None) -> Constraint | Non
 def _moved_volume(cluster: ClusterState, spec: WorkloadSpec) -> tuple[str, str] | None:
     """Return a volume and its node, if the pinned node is gone or has only an old copy of it."""
     pinned = [node for node in cluster.nodes.values() if is_pinned_to(spec, node)] if spec.volumes else []
-    is_gone = pinned and not any(node.state in HEARD_OF for node in pinned)
+    is_gone = pinned and not any(node.state in ONLINE for node in pinned)
     for volume in spec.volumes:
         copies = cluster.homes.copies(key_of(spec, 0, volume))
         nodes = [cluster.nodes[uid] for uid in sorted(copies, key=lambda uid: -copies[uid].used_ms)]

@@ -15,7 +15,6 @@ from swarmlet.coordinator.control.workloads import submissions
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.offsite_copier import copier_of, copying_node
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import SetSecret, SteerWorkload
 from swarmlet.coordinator.transfers.backups import lender_of
@@ -23,7 +22,7 @@ from swarmlet.coordinator.transfers.destinations import lenders_of, offsite_warn
 from swarmlet.errors import invalid_request
 from swarmlet.model import offsite_workload
 from swarmlet.model.backups import FetchRequest
-from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.membership import ONLINE, PAST, NodeState
 from swarmlet.model.offsite import (
     MEANINGS,
     OFFSITE_APP,
@@ -102,7 +101,7 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
     cluster = context.services.cluster
     if (row := copier_of(cluster)) is None:
         raise invalid_request("off-site copies are off", "stratoswarm offsite on URL")
-    if (node := copying_node(cluster, row)) is None or node.state not in HEARD_OF:
+    if (node := copying_node(cluster, row)) is None or node.state not in ONLINE:
         raise invalid_request(
             "the node that makes the off-site copies is offline",
             "start that node; if it is lost, share the host folder on another node and run  stratoswarm"

@@ -17,7 +17,6 @@ from swarmlet.coordinator.control.deployments.stored_requests import stored_requ
 from swarmlet.coordinator.control.restores import from_backups, new_pins
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
-from swarmlet.coordinator.state.replicas import HEARD_OF
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans
 from swarmlet.coordinator.transfers.backups import why_unreachable
@@ -36,6 +35,7 @@ from swarmlet.model.backups import (
     TransferList,
 )
 from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
 from swarmlet.transfer.backup_parts import Summary
@@ -70,7 +70,7 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
     if repeated := context.services.transfers.jobs.find(context.key):
         return TransferList(items=(repeated.view,))
     cluster, node = context.services.cluster, await lookup.named_whole(context, ref)
-    is_online = node.state in HEARD_OF
+    is_online = node.state in ONLINE
     apps = node_data.lost_on(cluster, node) if is_online else node_data.needing(cluster, node)
     if not apps:
         _refuse_present(context, node)
@@ -100,7 +100,7 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
 def _refuse_present(context: Context, node: NodeRecord) -> None:
     """Refuse to recover a node that may still run its work, with newer data than any backup has."""
     state = context.services.cluster.nodes.get(node.node_uid, node).state
-    if state in HEARD_OF:
+    if state in ONLINE:
         raise invalid_request(
             f"{node.name} is {state.in_words}, and only a node that is down or has lost an app's volumes can"
             " be recovered",
@@ -193,7 +193,7 @@ class _Recovery:
 
     def _refuse_newer_data(self, app: AppOnNode) -> None:
         """Refuse to go on if the node or the lost volumes have come back since the plan was made."""
-        if self.node.state not in HEARD_OF:
+        if self.node.state not in ONLINE:
             _refuse_present(self.context, self.node)
             return
         cluster, name = self.context.services.cluster, app.application.name

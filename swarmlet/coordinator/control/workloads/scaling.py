@@ -29,11 +29,12 @@ from swarmlet.coordinator.scheduling.updates.update_window import begin, give_up
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, stays
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import ELSEWHERE, HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import ELSEWHERE, is_live
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.features import TRIGGERS
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.requests import (
     MigrateRequest,
@@ -237,7 +238,7 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
         if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
             detail = f"the agent on {node.name} ({node.version}) cannot run a scheduled workload on demand"
             raise invalid_request(detail, f"update swarmlet on {node.name}")
-        is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in HEARD_OF
+        is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in ONLINE
         if is_running and schedule.overlap is Overlap.SKIP:
             detail = f"{row.spec.name} is running now, and its schedule allows only one run at a time"
             raise invalid_request(detail, f"stratoswarm logs -f {row.spec.name}")
@@ -290,7 +291,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
-    waits = stays(row) and (node is None or node.state not in HEARD_OF)
+    waits = stays(row) and (node is None or node.state not in ONLINE)
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
         rollout = row.rollout

@@ -11,11 +11,12 @@ from swarmlet.coordinator.control.access.name_checks import refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.state.replicas import ELSEWHERE, HEARD_OF, is_well
+from swarmlet.coordinator.state.replicas import ELSEWHERE, is_well
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget, ReplicaTarget
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest
 from swarmlet.model.states import AssignmentState
@@ -153,7 +154,7 @@ def running(context: Context, row: WorkloadRecord, number: int | None) -> Assign
             unreachable = unreachable or f"replica {record.replica} is on a node that you may no longer use"
         if record.state is not AssignmentState.RUNNING or record.stop or node is None:
             continue
-        if node.state in HEARD_OF:
+        if node.state in ONLINE:
             return record
         unreachable = (
             unreachable or f"replica {record.replica} is on {node.name}, which is {node.state.in_words}"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
-from swarmlet.coordinator.state.replicas import HEARD_OF, is_in_place, is_live
+from swarmlet.coordinator.state.replicas import is_in_place, is_live
 from swarmlet.model.causes import UNHEALTHY, cause_of
-from swarmlet.model.membership import PAST, NodeState
+from swarmlet.model.membership import ONLINE, PAST, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
 from swarmlet.model.spec import Mode
@@ -115,7 +115,7 @@ class Copy(NamedTuple):
     @property
     def away(self) -> bool:
         """Whether its node is neither ready nor suspect."""
-        return self.node is not None and self.node.state not in HEARD_OF
+        return self.node is not None and self.node.state not in ONLINE
 
     @property
     def ready(self) -> bool:

@@ -34,8 +34,9 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
     copies_of,
     is_drained,
 )
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, HEARD_OF, is_live
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import Cause, CauseKind, Why
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -245,7 +246,7 @@ class _Exchange:
         """Return whether a copy is ending, after which a new one may fit beside the others."""
         nodes = self._observed.nodes
         ending = (record for record in self._observed.latest.values() if record.stop and is_live(record))
-        return any(record.node_uid in nodes and nodes[record.node_uid].state in HEARD_OF for record in ending)
+        return any(record.node_uid in nodes and nodes[record.node_uid].state in ONLINE for record in ending)
 
     def _started(self, count: int) -> Next:
         """Return the step that adds ``count`` numbers for new copies."""

@@ -29,16 +29,13 @@ from swarmlet.coordinator.store.work_commands import (
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.causes import CRASHES, Cause, cause_of, without_retry
 from swarmlet.model.exits import Exits
-from swarmlet.model.membership import NodeState
+from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.runs import last_runs
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.workload import Observation, WorkloadSpec, may_advance, pushed_images
-
-#: States in which a node may run its replicas.
-_LEASED = frozenset({NodeState.READY, NodeState.SUSPECT})
 
 
 def submit_workload(db: sqlite3.Connection, command: SubmitWorkload, effects: Effects) -> None:
@@ -168,7 +165,7 @@ def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effe
     if assignment.state in TERMINAL:
         return
     (state,) = db.execute("SELECT state FROM node WHERE node_uid = ?", (assignment.node_uid,)).fetchone()
-    if NodeState(state) in _LEASED:
+    if NodeState(state) in ONLINE:
         detail = f"{assignment.assignment_id} cannot be marked as lost: its node is {state}"
         raise invalid_request(detail, "plan again")
     end(
