@@ -106,6 +106,8 @@ PROOFS = {
     ),
     "compose": Proof(
         "published Compose files deploy as under Docker Compose, with stand-in images",
+        ("micromamba",),
+        ("caddy",),
         inputs=(("CASES", "Compose projects, and needs.tsv that lists them"),),
         around=_ENGINES,
     ),
