@@ -77,7 +77,7 @@ def summarise(refused: Mapping[str, NodeRefusal]) -> str:
     parts = []
     for reason, nodes in sorted(names.items(), key=lambda one: (late[one[0]], -len(one[1]), one[0])):
         told = ", ".join(nodes) if len(nodes) <= 3 else f"{nodes[0]}, {nodes[1]} and {len(nodes) - 2} others"
-        parts.append(f"{told}: {reason}")
+        parts.append(f"{told}: {refused[told].about(told).reason if len(nodes) == 1 else reason}")
     return "; ".join(parts[:4]) + (f"; and {len(parts) - 4} more" if len(parts) > 4 else "")
 
 

@@ -113,7 +113,8 @@ def test_the_choice_its_scores_and_the_refusals_are_those_of_judging_every_node(
             if pick:
                 assert [(row.rank, row.name, row.parts) for row in pick.table] == plain.table[:5]
         plain._judge()
-        assert candidates.refused.first(4) == sorted(plain.refused.items())[:4]
+        first = sorted(plain.refused.items())[:4]
+        assert candidates.refused.first(4) == [(name, refusal.about(name)) for name, refusal in first]
         assert re.sub(r"^no node has the name \w+; ", "", candidates.refused.summary()) == summarise(
             plain.refused
         )
