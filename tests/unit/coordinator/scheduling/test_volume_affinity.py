@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -151,7 +151,7 @@ class _Trial:
             made.put_node(replace(made.nodes[f"uid-{which}"], **{what: how}))
         elif what == "end" and which in made.latest(self.row.workload_id):
             last = made.latest(self.row.workload_id)[which]
-            made.put_assignment(replace(last, state=AssignmentState(how)))
+            self._finish(last, AssignmentState(how))
         elif what == "update":
             self.row = replace(made.workloads[self.row.workload_id], version=self.row.version + 1)
             made.put_workload(self.row)
@@ -162,19 +162,28 @@ class _Trial:
             rows = list(made.nodes.values()), list(made.workloads.values()), list(made.assignments.values())
             self.made = cluster(*rows)
 
+    def _finish(self, record, state=AssignmentState.STOPPED) -> None:
+        """End a replica. Its node reports that with its volumes; on a node that is down, it is lost."""
+        if self.made.nodes[record.node_uid].state is NodeState.DOWN:
+            state = AssignmentState.LOST
+        if state is not AssignmentState.LOST:
+            self._report_volumes(record.node_uid)
+        self.made.put_assignment(replace(record, state=state))
+
+    def _report_volumes(self, node_uid: str) -> None:
+        kept = [Kept("db", one, "data", self.now_ms) for one, uid in self.data.items() if uid == node_uid]
+        before = self.made.nodes[node_uid]
+        self.made.put_node(replace(before, profile=replace(before.profile, volumes=tuple(kept))))
+
     def _end(self, *, forget: bool) -> None:
         """Stop it; with ``forget`` long ago, so that only the nodes know of its data."""
         for record in list(self.made.of_workload(self.row.workload_id)):
-            self.made.put_assignment(replace(record, state=AssignmentState.STOPPED))
+            self._finish(record)
         self.made.put_workload(replace(self.made.workloads[self.row.workload_id], stopping=True))
         if not forget:
             return
         for name in NAMES:
-            kept = [
-                Kept("db", one, "data", self.now_ms) for one, uid in self.data.items() if uid == f"uid-{name}"
-            ]
-            before = self.made.nodes[f"uid-{name}"]
-            self.made.put_node(replace(before, profile=replace(before.profile, volumes=tuple(kept))))
+            self._report_volumes(f"uid-{name}")
         for workload_id in list(self.made.workloads):
             for record in list(self.made.of_workload(workload_id)):
                 self.made.drop_assignment(record.assignment_id)
@@ -184,7 +193,7 @@ class _Trial:
         decided = plan(self.made, list(self.made.workloads), PlanContext(self.now_ms))
         apply(self.made, decided)
         for name in decided.stop:
-            self.made.put_assignment(replace(self.made.assignments[name], state=AssignmentState.STOPPED))
+            self._finish(self.made.assignments[name])
         for place in decided.place:
             home = self.data.setdefault(place.replica, place.node_uid)
             assert place.node_uid == home, f"the data of replica {place.replica} is on {home}"
@@ -193,6 +202,7 @@ class _Trial:
 
 
 @given(st.lists(steps, max_size=12))
+@example([("state", "a", NodeState.DOWN), ("again", None, None)])
 def test_a_replica_is_never_placed_on_another_node_than_the_one_that_has_its_data(events) -> None:
     trial = _Trial()
     trial.plan()
