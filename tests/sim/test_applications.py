@@ -355,6 +355,18 @@ def test_a_service_that_never_ran_waits_until_a_run_of_its_task_succeeds() -> No
     live(SHOP, story)
 
 
+def test_a_rollback_does_not_start_the_new_version_that_waited_for_the_failed_task() -> None:
+    tasks = dict.fromkeys(("p0", "p1", "p2", "p3"), Part("task")) | {"p2": Part("task", {"p0": SUCCEEDED})}
+
+    async def story(app: Application) -> None:
+        await app.update(())
+        await app.fail(["p0"], "p0", "crashes")
+        await app.fail(app.parts, "p0", "crashes")
+        assert {one.tag for one in app.programs if one.name == "p4"} == {"1"}
+
+    live(tasks | {"p4": Part("file", dict.fromkeys(tasks, SUCCEEDED))}, story)
+
+
 def test_data_stays_with_the_image_that_has_opened_it_and_the_reason_says_so() -> None:
     async def story(app: Application) -> None:
         await app.update(())
