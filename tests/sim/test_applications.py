@@ -367,6 +367,26 @@ def test_a_rollback_does_not_start_the_new_version_that_waited_for_the_failed_ta
     live(tasks | {"p4": Part("file", dict.fromkeys(tasks, SUCCEEDED))}, story)
 
 
+def test_no_version_that_never_ran_may_skip_a_failed_task_at_any_step(monkeypatch) -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        apply, allowed = app.brain.apply, set()
+
+        def apply_and_look(command):
+            result, web = apply(command), app.rows()["web"]
+            order = Dependencies(app.brain.cluster, "app").start_order
+            versions = range(1, web.rollout.newest + 1)
+            allowed.update(number for number in versions if order(replace(web, version=number)).met)
+            return result
+
+        monkeypatch.setattr(app.brain, "apply", apply_and_look)
+        app.deploy(["web"], schema="crashes")
+        await app.fail(["web"], "schema", "crashes")
+        assert (app.rows()["web"].rollout.newest, allowed) == (3, {1})
+
+    live({"schema": Part("task"), "web": Part("file", {"schema": SUCCEEDED})}, story)
+
+
 def test_data_stays_with_the_image_that_has_opened_it_and_the_reason_says_so() -> None:
     async def story(app: Application) -> None:
         await app.update(())

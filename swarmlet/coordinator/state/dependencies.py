@@ -138,9 +138,9 @@ class Dependencies:
 
     def _is_waived(self, row: WorkloadRecord, dependency: Dependency) -> bool:
         """Return whether a workload that ran before starts without a dependency, unlike its new version."""
-        # After a rollback, a waiting replica of the new version may get its order before it is told to stop.
-        is_rolled_back = row.version > self.cluster.workloads[row.workload_id].version
-        if is_unproven(row) or is_rolled_back:
+        # A waiting replica of a rolled-back or replaced version may get its order before it is told to stop.
+        is_abandoned = row.version not in {self.cluster.workloads[row.workload_id].version, row.rollout.good}
+        if is_unproven(row) or (is_abandoned and not has_run(self.cluster, row, row.version)):
             return False
         is_of_failed_version = row.rollout.phase is Phase.REVERTING and ends_by_itself(dependency.row.spec)
         never_comes = is_over(self.cluster, dependency.row) or self.failed_task(dependency) is not None
