@@ -251,9 +251,10 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     return await apply_decision(context, decide, row, context.intent())
 
 
-def _who_moves(context: Context, advice: str) -> str:
+def _how_to_move(context: Context, what: str, name: str, node: str) -> str:
     """Return the advice to move data, which a restricted user cannot follow."""
-    return f"ask an administrator {advice}" if context.access.scope else advice
+    run = "ask an administrator to run" if context.access.scope else "run"
+    return f"to move {what}, {run}  stratoswarm migrate {name} --to {node}"
 
 
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
@@ -266,9 +267,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         detail = (
             f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot move separately"
         )
-        hint = _who_moves(
-            context, f"to move the whole app, run  stratoswarm migrate {row.spec.app} --to {target.name}"
-        )
+        hint = _how_to_move(context, "the whole app", row.spec.app, target.name)
         raise invalid_request(detail, hint)
     replica = replica_to_move(row, request.replica)
     record = cluster.latest(row.workload_id).get(replica)
@@ -285,9 +284,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         raise invalid_request(f"{target.name} cannot run {row.spec.name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
-        hint = _who_moves(
-            context, f"to move the data too, run  stratoswarm migrate {row.spec.name} --to {target.name}"
-        )
+        hint = _how_to_move(context, "the data too", row.spec.name, target.name)
         raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
