@@ -65,7 +65,8 @@ def _refuse_absent_nodes(api: Api, name: str) -> None:
     if away := next((one for one in own if one.node in listed.silent and not one.lost), None):
         raise usage_error(
             f"nothing was removed, because {away.node} holds a volume of {name} and is not responding",
-            f"start {away.node}; if it is lost, first run  stratoswarm nodes rm {away.node}",
+            f"start {away.node}; if it is lost, first run  stratoswarm rm {name}  and then,"
+            f" as an administrator,  stratoswarm nodes rm {away.node}",
         )
 
 

@@ -169,6 +169,17 @@ def test_a_node_that_is_back_without_its_data_is_recovered_in_place(world: World
     assert "only a node that is down" in world.stratoswarm("nodes", "recover", "nas", "--yes").stderr
 
 
+def test_the_advice_for_deleting_an_app_on_a_lost_node_works(world: World, nas: Running) -> None:
+    deploy(world, "git", db=service("nas"))
+    lose(world, nas)
+    refused = world.stratoswarm("rm", "git", "--volumes", "--yes")
+    for command in ("rm git", "nodes rm nas"):
+        assert f"  stratoswarm {command}" in refused.stderr
+        world.stratoswarm_ok(*command.split())
+    world.stratoswarm_ok("rm", "git", "--volumes", "--yes")
+    assert world.ask("/v1/volumes")["items"] == []
+
+
 def test_only_the_lost_part_of_a_spread_app_is_restored(world: World, nas: Running, swarm: Swarm) -> None:
     deploy(world, "git", db=service("nas"), web=service("mini"))
     back_up(world, "git")
