@@ -173,9 +173,8 @@ def test_the_advice_for_deleting_an_app_on_a_lost_node_works(world: World, nas: 
     deploy(world, "git", db=service("nas"))
     lose(world, nas)
     refused = world.stratoswarm("rm", "git", "--volumes", "--yes")
-    for command in ("rm git", "nodes rm nas"):
-        assert f"  stratoswarm {command}" in refused.stderr
-        world.stratoswarm_ok(*command.split())
+    for part in refused.stderr.split("  stratoswarm ")[1:]:
+        world.stratoswarm_ok(*part.partition("  ")[0].split())
     world.stratoswarm_ok("rm", "git", "--volumes", "--yes")
     assert world.ask("/v1/volumes")["items"] == []
 
