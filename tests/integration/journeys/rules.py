@@ -23,7 +23,8 @@ _LASTING = ("update-failed", "nodes-down")
 _INTERNAL = re.compile(r"^.*(?:Traceback|SWL-799).*$", re.MULTILINE)
 _NAMES_SOMEBODY = re.compile(
     r"\badmin(?:istrator)?s?\b|\bowner\b|\bon (?:left|right)\b.*\bSWARM_"
-    r"|\b(?:change its|remove that constraint)\b|\bswarmlet (?:share|privileged)\b.*\b(?:there|on that node)\b"
+    r"|\b(?:change its|remove that constraint)\b"
+    r"|\bswarmlet (?:share|privileged)\b.*\b(?:there|on that node)\b"
 )
 
 

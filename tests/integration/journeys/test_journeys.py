@@ -45,12 +45,12 @@ FIXED = [
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.
 EXPECTED: list[tuple[set[str], str, str]] = []
-#: The worst faults of the last release: the values that meet in one, and how the rules report it.
+#: The worst faults of the last release: the values that meet in one, and its report in that release's words.
 RELEASED = {
-    "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "truncated or damaged"),
+    "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "cut off or damaged"),
     "a pinned app cannot be restored elsewhere": (
         {"pinned", "restore-file", "node-lost"},
-        "no node can run",
+        "no node can take",
     ),
     "a broken version stays on two nodes": ({"spread", "never-listens", "cli"}, "was called a success"),
     "a failing schedule is no problem": ({"schedule", "exits-at-once"}, "fails, with problems ()"),
@@ -89,7 +89,8 @@ def complaints(journey: Journey, outcome: Outcome) -> str:
 
 def generated_with(values: set[str]) -> list[Journey]:
     """Return the first generated journeys with some values, and without a bad update that would hide them."""
-    others = {*BAD_UPDATES, *NEW, "restore-after-failure", "fix-first-deploy"} - values
+    later = {*NEW, "use-shared", "stop-start"}  # the last release cannot do these
+    others = {*BAD_UPDATES, *later, "restore-after-failure", "fix-first-deploy"} - values
     found = (one for seed in count() for one in _cover(seed) if values <= {*one} and others.isdisjoint(one))
     return [*islice(found, 4 if "pruned" in values else 2)]  # that fault shows three times in four
 
