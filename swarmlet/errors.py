@@ -68,8 +68,8 @@ class SwarmletError(Exception):
 
     @property
     def unchanged(self) -> str:
-        """What stayed as it was."""
-        return self.entry.unchanged.format_map(_Fields(self.fields))
+        """What stayed as it was; the field ``so_far`` replaces a text that is known not to hold."""
+        return self.fields.get("so_far") or self.entry.unchanged.format_map(_Fields(self.fields))
 
     @property
     def next(self) -> str:
@@ -1615,6 +1615,14 @@ def usage_error(detail: str, hint: str) -> SwarmletError:
 def invalid_request(detail: str, hint: str) -> SwarmletError:
     """Return the error of a request that the coordinator refuses as it is (``SWL-608``)."""
     return error(Code.REQUEST_REFUSED, detail=detail, hint=hint)
+
+
+def unfinished(
+    what: str, seconds: float, hint: str = "wait, then run the same command again"
+) -> SwarmletError:
+    """Return the timeout of a change that has begun and was not undone (``SWL-205``)."""
+    so_far = "it has begun and may still finish"
+    return error(Code.TIMED_OUT, what_waited=what, seconds=f"{seconds:g}", so_far=so_far, instead=hint)
 
 
 def from_native(kind: str, detail: str, **fields: str) -> SwarmletError:

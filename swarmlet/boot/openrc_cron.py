@@ -16,7 +16,7 @@ from swarmlet.boot.changes import Changes, remove
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, find_command, run
 from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import Service
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, error, unfinished
 
 _STOP_S: Final = 35.0
 #: The names of cron's process. A busybox that was started as  busybox crond  has that among its arguments.
@@ -84,7 +84,7 @@ class _Keeper(Manager):
         until = time.monotonic() + _STOP_S
         while self.is_running():
             if time.monotonic() > until:
-                raise error(Code.TIMED_OUT, what_waited="stopping", seconds=f"{_STOP_S:g}")
+                raise unfinished("stopping", _STOP_S)
             time.sleep(0.05)
 
     def exit_code(self) -> int | None:

@@ -34,7 +34,7 @@ from swarmlet.config import devices, service_settings, sharing
 from swarmlet.config.load import NODE, Program, as_variables, load, proxy_variables
 from swarmlet.config.node_settings import Config
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Code, Exit, SwarmletError, error
+from swarmlet.errors import Code, Exit, SwarmletError, error, unfinished
 from swarmlet.system import installation
 from swarmlet.system.path_access import closed
 
@@ -376,7 +376,7 @@ def stop_process(pid: int, holds: Callable[[], bool]) -> None:
     until = time.monotonic() + _STOP_S
     while holds():
         if time.monotonic() > until:
-            raise error(Code.TIMED_OUT, what_waited=f"stopping process {pid}", seconds=f"{_STOP_S:g}")
+            raise unfinished(f"stopping process {pid}", _STOP_S)
         time.sleep(0.05)
 
 

@@ -14,7 +14,7 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.transport import ELECTING
-from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, unfinished, usage_error
 from swarmlet.model.coordinators import (
     OF_NODES,
     CoordinatorList,
@@ -171,7 +171,7 @@ def _await_group(api: Api) -> None:
         except SwarmletError as failure:
             if failure.code not in {Code.COORDINATOR_NOT_RUNNING, *ELECTING}:
                 raise
-    raise error(Code.TIMED_OUT, what_waited="the coordinator to restart", seconds=f"{_PATIENCE_S:g}")
+    raise unfinished("restarting the coordinator", _PATIENCE_S)
 
 
 def _remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
@@ -229,9 +229,7 @@ def let_lead(api: Api, name: str | None = None) -> str:
         if leader not in {previous, ""} or (name and leader and has_left):
             break
     else:
-        raise error(
-            Code.TIMED_OUT, what_waited="another coordinator to become the leader", seconds=f"{_PATIENCE_S:g}"
-        )
+        raise unfinished("changing the leader", _PATIENCE_S, "stratoswarm cluster status")
     if name and leader != name:
         raise error(
             Code.COORDINATOR_UNFIT,

@@ -30,7 +30,7 @@ from swarmlet.config.load import CLUSTER
 from swarmlet.config.show import taken_flags
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
-from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, unfinished, usage_error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import parse_address
 from swarmlet.model.membership import NodeState
@@ -504,7 +504,8 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
             render.pass_on(Path(log).read_text(errors="replace").rstrip())
             return code or Exit.FAILED
         time.sleep(0.05)
-    raise error(Code.TIMED_OUT, what_waited="starting the cluster", seconds=f"{up.START_TIMEOUT_S:g}")
+    hint = f"see the log in {log}; to check whether the cluster is up, run  stratoswarm cluster status"
+    raise unfinished("starting the cluster", up.START_TIMEOUT_S, hint)
 
 
 def _pass_on_node(output: str, render: Renderer) -> None:

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.client.admin_socket import check_directory
 from swarmlet.clock import boot_id
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, error, unfinished
 
 #: Seconds for a process to end after a signal.
 STOP_TIMEOUT_S: Final = 12.0
@@ -109,7 +109,7 @@ class Record:
         _signal(keeper, signal.SIGTERM)
         most_s = (len(entries) - 1) * STOP_TIMEOUT_S + 2
         if not _gone(keeper, most_s):
-            raise error(Code.TIMED_OUT, what_waited="stopping", seconds=f"{most_s:g}")
+            raise unfinished("stopping", most_s)
 
     def end_leftovers(self) -> list[str]:
         """End the processes that a killed ``up`` left running; return their names, last started first."""

@@ -117,3 +117,13 @@ def test_a_record_that_cannot_be_written_says_why(record: Record, code: str) -> 
     Path(record.path).with_suffix(".pid.new").mkdir()  # in the way of the draft
     with pytest.raises(SwarmletError, match="SWL-301"):
         record.write([])
+
+
+def test_a_slow_start_in_the_background_says_that_it_may_still_finish(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.setattr("swarmlet.cli.server.up.START_TIMEOUT_S", 0)
+    with sleeping() as slow:
+        monkeypatch.setattr(subprocess, "Popen", lambda *_, **__: slow)
+        assert main(["up", "-d", "--no-node", "--data-dir", str(tmp_path)]) == 7
+    said = capsys.readouterr().err
+    assert "SWL-205: starting the cluster took longer than 0 s; it has begun and may still finish" in said
+    assert f"see the log in {tmp_path}" in said
