@@ -40,6 +40,8 @@ from swarmlet.model.views import ClusterView, MintedView
 _JOIN_LINE_LIVES_S = 3600
 _ENGINE_MEANS = "the cluster can use Docker or Podman on the device, which gives it root access to the device"
 _NODE_TIMEOUT_S = 10.0
+#: ``up -d`` outlasts the process it starts, which must load, then waits for the coordinator and for the node.
+_DETACH_TIMEOUT_S = 2 * up.START_TIMEOUT_S + _NODE_TIMEOUT_S
 _UP = "the cluster is up:"
 _NAME = "stratoswarm"
 _NODE_ENDED = "the local node exited with code"
@@ -479,7 +481,7 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
             stderr=file,
             start_new_session=True,
         )
-    until = time.monotonic() + up.START_TIMEOUT_S
+    until = time.monotonic() + _DETACH_TIMEOUT_S
     while time.monotonic() < until:
         output = Path(log).read_text(errors="replace")
         if _UP in output:
@@ -505,7 +507,7 @@ def _detach(args: argparse.Namespace, directory: str, render: Renderer) -> Exit 
             return code or Exit.FAILED
         time.sleep(0.05)
     hint = f"see the log in {log}; to check whether the cluster is up, run  stratoswarm cluster status"
-    raise unfinished("starting the cluster", up.START_TIMEOUT_S, hint)
+    raise unfinished("starting the cluster", _DETACH_TIMEOUT_S, hint)
 
 
 def _pass_on_node(output: str, render: Renderer) -> None:

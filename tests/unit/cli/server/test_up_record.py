@@ -120,7 +120,7 @@ def test_a_record_that_cannot_be_written_says_why(record: Record, code: str) -> 
 
 
 def test_a_slow_start_in_the_background_says_that_it_may_still_finish(tmp_path, monkeypatch, capsys) -> None:
-    monkeypatch.setattr("swarmlet.cli.server.up.START_TIMEOUT_S", 0)
+    monkeypatch.setattr("swarmlet.cli.server.coordinator._DETACH_TIMEOUT_S", 0)
     with sleeping() as slow:
         monkeypatch.setattr(subprocess, "Popen", lambda *_, **__: slow)
         assert main(["up", "-d", "--no-node", "--data-dir", str(tmp_path)]) == 7
