@@ -20,7 +20,7 @@ _DROP_FIN: Final = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x01), (0x06, 0, 0, 0), (0x06
 
 
 def hold_closes(server: socket.socket) -> None:
-    """Hold the close of each connection to a listener. The newest kernels need ``CAP_NET_ADMIN`` for it."""
+    """Hold the close of each connection to a listener. Updated kernels need ``CAP_NET_ADMIN`` for it."""
     program = array.array("B", b"".join(struct.pack("HBBI", *step) for step in _DROP_FIN))
     pointer = struct.pack("HP", len(_DROP_FIN), program.buffer_info()[0])
     with contextlib.suppress(OSError):

@@ -152,7 +152,8 @@ def test_one_line_of_root_gives_a_node_that_stays(boot, cluster, debian):
     leaves_no_trace(device, "root")
 
 
-@pytest.mark.parametrize(("debian", "may_filter"), [(12, True), (13, True), (12, False)])
+@pytest.mark.parametrize("may_filter", [True, False])
+@pytest.mark.parametrize("debian", [12, 13])
 def test_a_process_that_sends_and_closes_at_once_loses_nothing_unreported(
     boot, cluster, tmp_path, debian, may_filter
 ):

@@ -14,7 +14,7 @@ from swarmlet.model.mounts import parse_mounts
 from swarmlet.system.held_close import hold_closes, release_close
 from swarmlet.system.socket_table import SocketTable
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the newest kernels let only root filter TCP")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="updated kernels let only root filter TCP")
 
 
 def own_cgroup() -> int:
