@@ -80,7 +80,7 @@ def handshake(path: str) -> tuple[str, EngineFeatures]:
     """Agree on a version of the API with the engine at a socket; return it, and the engine's capabilities.
 
     Raises:
-        SwarmletError: ``SWL-503``: it is no engine, or too old.
+        SwarmletError: ``SWL-503``: it does not respond, is not an engine, or is too old.
     """
     try:
         api, podman = _greeting(Calls(path, silence_s=_HELLO_S))
@@ -92,9 +92,11 @@ def handshake(path: str) -> tuple[str, EngineFeatures]:
             )
     except (SwarmletError, GoneError) as failure:
         detail = failure.fields["detail"] if isinstance(failure, SwarmletError) else str(failure)
-        raise error(
-            Code.ENGINE_MISSING, detail=f"the program listening on {path} is not a container engine: {detail}"
-        ) from failure
+        if isinstance(failure.__cause__, (ConnectionError, TimeoutError)):  # the engine may be starting
+            problem = f"{path} is not responding"
+        else:
+            problem = f"the program listening on {path} is not a container engine"
+        raise error(Code.ENGINE_MISSING, detail=f"{problem}: {detail}") from failure
     raise error(
         Code.ENGINE_MISSING, detail=f"the engine's API version {api} is older than {api_text(OLDEST_API)}"
     )
