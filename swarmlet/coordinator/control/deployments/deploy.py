@@ -361,6 +361,8 @@ async def _completed(
     for spec in specs:
         await refuse_unset(reader, spec, renewed)
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
+    if request.every and not any(pull_rules.may_pull(spec) for spec in specs):
+        told.append(pull_rules.NOTHING_TO_PULL)
     if request.compose and request.app:
         specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
         specs, more = fitted(context.services.cluster, request.app, specs, request.compose)

@@ -26,6 +26,11 @@ from swarmlet.model.workload import PUSHED_REPOSITORY, WorkloadSpec, image_of, p
 
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
 _AGES: Final = {"always": "every_0s", "daily": "every_1d", "weekly": "every_1w"}
+#: The warning for a pull schedule that applies to none of an app's workloads.
+NOTHING_TO_PULL: Final = (
+    "no pull schedule was set, because the app has no image to check in a registry; images that are built,"
+    " pushed, pinned to a digest or set to never pull change only when you deploy"
+)
 
 #: The earlier versions of a workload whose images a node may still have, and the images of one request.
 _EARLIER: Final = 10

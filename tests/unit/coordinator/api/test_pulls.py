@@ -149,6 +149,21 @@ async def test_a_digest_outlasts_changes_and_a_stop_but_not_another_name(tmp_pat
         assert (here.questions, here.pulled) == (1, Pulled(checked_ms=here.pulled.checked_ms))
 
 
+@pytest.mark.parametrize("fixed", [{"pull": "never"}, {"image": f"web@sha256:{ONE}"}])
+async def test_a_schedule_with_nothing_to_pull_gets_a_warning(tmp_path, monkeypatch, fixed) -> None:
+    async with shop(tmp_path, monkeypatch) as here:
+
+        async def warns(every: str, *workloads: dict[str, Any]) -> bool:
+            request = {"app": "shop", "workloads": workloads, "every": every}
+            status, answer = await here.client.ask("POST", "/v1/deployments", request)
+            assert status == 200, answer
+            return "no pull schedule was set" in str(answer.get("warnings"))
+
+        assert await warns("0 * * * *", WEB | fixed)
+        assert not await warns("", WEB | fixed)
+        assert not await warns("0 * * * *", WEB | fixed, WEB | {"name": "other"})
+
+
 async def test_the_cluster_pulls_at_its_times_and_tries_an_image_once(tmp_path, monkeypatch) -> None:
     async with shop(tmp_path, monkeypatch) as here:
         await here.deploy()
