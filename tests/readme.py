@@ -9,9 +9,9 @@ ROOT = Path(__file__).parents[1]
 README = (ROOT / "README.md").read_text()
 
 
-def commands() -> list[str]:
-    """Return each line of the README's blocks of shell, without its comment."""
-    blocks = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)
+def commands(page: str = README) -> list[str]:
+    """Return each line of a page's blocks of shell, without its comment."""
+    blocks = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
     lines = (line.split("#")[0].strip() for block in blocks for line in block.splitlines())
     return [line for line in lines if line]
 

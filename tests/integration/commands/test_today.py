@@ -227,7 +227,7 @@ def test_the_main_job_runs_on_both_nodes_before_and_after_a_power_cut(cluster, d
         cluster.runs_containers(node)
     cluster.stop()
     for machine in (cluster.server, device):
-        assert "FAILED" not in cluster.site.type(machine, "sudo swarmlet doctor").text
+        assert "\n0 failed, " in cluster.site.type(machine, "sudo swarmlet doctor").text
 
 
 # ---- every command of the README
@@ -245,6 +245,13 @@ def adopts(cluster: Cluster, _device: Machine, line: str) -> None:
         cluster.type("cd nextcloud && docker compose up -d")
         cluster.type(line)
         cluster.type(PAGE)
+
+
+def rolls_back(cluster: Cluster, _device: Machine, line: str) -> None:
+    cluster.type("echo a mistake >nextcloud/index.html && stratoswarm deploy nextcloud")
+    cluster.type("curl -fsS -m 20 http://127.0.0.1:8080 | grep 'a mistake'")
+    cluster.type(line)
+    cluster.type(PAGE)
 
 
 def renames(cluster: Cluster, _device: Machine, line: str) -> None:
@@ -280,18 +287,24 @@ def approves(cluster: Cluster, device: Machine, line: str) -> None:
 SPECIAL = {
     r" -f\b": follows,
     r"--adopt": adopts,
+    r"rollback": rolls_back,
     r"nodes rename": renames,
     r"^swarmlet discover$": discovers,
     r"--token-file FILE": joins_by_file,
     r"^swarmlet discover-and-join$": asks,
     r"nodes approve": approves,
 }
+#: The commands of the joining guide that find, approve and rename the device.
+FROM_THE_GUIDE = r"discover|nodes (pending|approve|rename)"
 
 
 def test_every_command_of_the_readme_works(cluster, device):
     page = "stratoswarm ui --port 8099 >said & until curl -fso /dev/null 127.0.0.1:8099; do sleep 2; done"
     cluster.type(f"{page}; kill $!")
-    for line in readme.commands():
+    guide = readme.commands((readme.ROOT / "docs/guides/joining.md").read_text())
+    lines = [line for line in guide if re.search(FROM_THE_GUIDE, line)] + readme.commands()
+    assert not [pattern for pattern in SPECIAL if not any(re.search(pattern, line) for line in lines)]
+    for line in lines:
         special = [step for pattern, step in SPECIAL.items() if re.search(pattern, line)]
         if special:
             special[0](cluster, device, line)
