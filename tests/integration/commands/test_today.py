@@ -238,6 +238,13 @@ def follows(cluster: Cluster, _device: Machine, line: str) -> None:
     cluster.type(f"timeout 45 {line}; [ $? = 124 -o $? = 0 ]")
 
 
+def starts_web(cluster: Cluster, _device: Machine, line: str) -> None:
+    """``run`` waits for 30 s, and without KVM an engine can take a minute to start a container."""
+    done = cluster.site.type(cluster.server, line, check=False)
+    assert done.code == 0 or "SWL-511: web is still starting" in done.text
+    cluster.until("stratoswarm ps | grep -E '^web +running +2/2 '")
+
+
 def adopts(cluster: Cluster, _device: Machine, line: str) -> None:
     if cluster.site.engine == "docker":  # the project runs by  docker compose
         cluster.stop("nextcloud")
@@ -286,6 +293,7 @@ def approves(cluster: Cluster, device: Machine, line: str) -> None:
 #: The commands that need more than to be typed on the server, by a pattern.
 SPECIAL = {
     r" -f\b": follows,
+    r"run --name web": starts_web,
     r"--adopt": adopts,
     r"rollback": rolls_back,
     r"nodes rename": renames,
