@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 import re
-import signal
 import subprocess
 import time
 from pathlib import Path
@@ -16,9 +13,9 @@ from swarmlet.boot.changes import Changes, remove
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, find_command, run
 from swarmlet.boot.optional_files import text_of
 from swarmlet.boot.service import Service
-from swarmlet.errors import Code, error, unfinished
+from swarmlet.boot.stopping import STOP_S, stop_process
+from swarmlet.errors import Code, error
 
-_STOP_S: Final = 35.0
 #: The names of cron's process. A busybox that was started as  busybox crond  has that among its arguments.
 _CRONS: Final = frozenset({"cron", "crond", "cronie", "dcron", "fcron"})
 
@@ -61,7 +58,7 @@ class _Keeper(Manager):
     def start(self) -> None:
         self._log_began = len(text_of(self.log))
         self._launch()
-        until = time.monotonic() + _STOP_S
+        until = time.monotonic() + STOP_S
         while not self.is_running() and scripts.ENDED not in self.output() and time.monotonic() < until:
             time.sleep(0.05)
 
@@ -79,13 +76,7 @@ class _Keeper(Manager):
 
     def stop(self) -> None:
         if (pid := self._pid()) is not None:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
-        until = time.monotonic() + _STOP_S
-        while self.is_running():
-            if time.monotonic() > until:
-                raise unfinished("stopping", _STOP_S)
-            time.sleep(0.05)
+            stop_process(pid, self.is_running)
 
     def exit_code(self) -> int | None:
         is_running = self.is_running()

@@ -12,7 +12,6 @@ import os
 import pwd
 import re
 import shlex
-import signal
 import stat
 import subprocess
 import time
@@ -34,7 +33,7 @@ from swarmlet.config import devices, service_settings, sharing
 from swarmlet.config.load import NODE, Program, as_variables, load, proxy_variables
 from swarmlet.config.node_settings import Config
 from swarmlet.config.show import taken_flags
-from swarmlet.errors import Code, Exit, SwarmletError, error, unfinished
+from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.system import installation
 from swarmlet.system.path_access import closed
 
@@ -44,7 +43,6 @@ _CONFIG: Final = "--config"
 _SWITCHES: Final = ("--no-node", "--no-root")
 _UNPACK: Final = "SWARMLET_UNPACK_DIR"
 _SHOWN_LINES: Final = 8
-_STOP_S: Final = 30.0
 
 
 class Given(NamedTuple):
@@ -363,21 +361,6 @@ def ended(manager: Manager, code: int, state: str, hint: str) -> SwarmletError:
     """Return the error of a service whose program ended at its start."""
     detail = f"it exited with code {code}"
     return error(Code.SERVICE_FAILED, program=manager.program, detail=detail, state=state, hint=hint)
-
-
-def stop_process(pid: int, holds: Callable[[], bool]) -> None:
-    """End the process that runs a node or a cluster outside its service, and wait while it ``holds`` that.
-
-    Raises:
-        SwarmletError: ``SWL-205``.
-    """
-    with contextlib.suppress(ProcessLookupError):
-        os.kill(pid, signal.SIGTERM)
-    until = time.monotonic() + _STOP_S
-    while holds():
-        if time.monotonic() > until:
-            raise unfinished(f"stopping process {pid}", _STOP_S)
-        time.sleep(0.05)
 
 
 def run_again(program: Program[Any], directory: str, given: Given, render: Renderer) -> None:

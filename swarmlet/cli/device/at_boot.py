@@ -21,6 +21,7 @@ from swarmlet.boot.changes import Changes
 from swarmlet.boot.installed import Found
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import AGENT, CLUSTER, Needs
+from swarmlet.boot.stopping import stop_process
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
 from swarmlet.cli.device.token_input import is_ephemeral, peek_token
@@ -102,7 +103,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         if running:
             render.say(f"replacing the running agent (process {running}) with the system service")
             changes.after_undo(lambda: at_boot.run_again(NODE, directory, earlier, render))
-            at_boot.stop_process(running, lambda: installed.holder(AGENT, directory) == running)
+            stop_process(running, lambda: installed.holder(AGENT, directory) == running)
         if code := installation.start(lambda: _is_up(directory), _START_S):
             return code
     _announce(_status(directory), render, is_member=is_member and not is_group)

@@ -16,6 +16,7 @@ from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import CLUSTER as STRATOSWARM
 from swarmlet.boot.service import Needs
+from swarmlet.boot.stopping import stop_process
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
 from swarmlet.cli.render import Renderer
@@ -81,7 +82,7 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         if running is not None:
             render.say(f"replacing the running cluster (process {running}) with the system service")
             changes.after_undo(lambda: at_boot.run_again(CLUSTER, directory, earlier, render))
-            at_boot.stop_process(running, lambda: _process_of(directory) is not None)
+            stop_process(running, lambda: _process_of(directory) is not None)
         start = _Start(directory, has_node=needs.node)
         if code := installation.start(start.is_over, _START_S):
             return code
