@@ -17,7 +17,7 @@ import msgspec
 from swarmlet import decoding
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
 from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
-from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, usual_sockets
+from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, no_engine_at, usual_sockets
 
 #: Seconds for an answer at the agent's start, and where nothing waits: systemd may have to start the engine.
 TIMEOUT_S, PATIENCE_S = 1.0, 10.0
@@ -94,11 +94,11 @@ def find_engine(docker_host: str = "auto", timeout_s: float = TIMEOUT_S) -> Engi
             )
         except OSError as fault:
             lack = Lack.SILENT
-            reason = f"{path} is not responding: {(fault.strerror or str(fault)).lower()}"
+            reason = f"{no_engine_at(path, is_silent=True)}: {(fault.strerror or str(fault)).lower()}"
         else:
             if version is None:
                 lack = Lack.FOREIGN
-                reason = f"the program listening on {path} is not a container engine"
+                reason = no_engine_at(path, is_silent=False)
             elif is_too_old(version):
                 lack = Lack.OLD
                 oldest = api_text(OLDEST_API)

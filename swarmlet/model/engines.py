@@ -37,6 +37,13 @@ def api_in(version: str) -> tuple[int, ...]:
     return api_of(version.partition("(api ")[2].removesuffix(")"))
 
 
+def no_engine_at(path: str, *, is_silent: bool) -> str:
+    """Return the problem of a socket on which no program responds, or one that is not an engine."""
+    if is_silent:
+        return f"{path} is not responding"
+    return f"the program listening on {path} is not a container engine"
+
+
 def untested(version: str | None) -> str:
     """Return what users should know of an engine that is newer than the tested ones; else an empty text."""
     api = api_in(version or "")

@@ -11,7 +11,7 @@ from urllib.parse import quote
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text
+from swarmlet.model.engines import NEWEST_API, OLDEST_API, api_of, api_text, no_engine_at
 from swarmlet.system.engine_connection import Answer, RefusalError, request
 from swarmlet.workloads.containers.async_calls import CALL_S, decoded
 from swarmlet.workloads.containers.engine_errors import GoneError, meant
@@ -92,10 +92,7 @@ def handshake(path: str) -> tuple[str, EngineFeatures]:
             )
     except (SwarmletError, GoneError) as failure:
         detail = failure.fields["detail"] if isinstance(failure, SwarmletError) else str(failure)
-        if isinstance(failure.__cause__, (ConnectionError, TimeoutError)):  # the engine may be starting
-            problem = f"{path} is not responding"
-        else:
-            problem = f"the program listening on {path} is not a container engine"
+        problem = no_engine_at(path, is_silent=isinstance(failure.__cause__, (ConnectionError, TimeoutError)))
         raise error(Code.ENGINE_MISSING, detail=f"{problem}: {detail}") from failure
     raise error(
         Code.ENGINE_MISSING, detail=f"the engine's API version {api} is older than {api_text(OLDEST_API)}"

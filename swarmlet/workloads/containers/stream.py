@@ -48,7 +48,9 @@ async def check_listening(path: str) -> None:
     except ConnectionRefusedError as failure:
         raise error(Code.ENGINE_MISSING, detail=f"nothing is listening on {path}") from failure
     except OSError as failure:
-        raise error(Code.ENGINE_MISSING, detail=f"{path}: {failure.strerror or failure}") from failure
+        raise error(
+            Code.ENGINE_MISSING, detail=f"{path}: {failure.strerror or _describe(failure)}"
+        ) from failure
 
 
 class EngineStreamError(Exception):
@@ -98,7 +100,7 @@ async def open_stream(  # noqa: PLR0913 - the parts of a request, by name
         async with asyncio.timeout(HEAD_S):
             reader, writer = await asyncio.open_unix_connection(path, limit=LIMIT)
     except OSError as failure:
-        raise EngineStreamError(str(failure)) from failure
+        raise EngineStreamError(_describe(failure)) from failure
     try:
         async with asyncio.timeout(max(head_s, HEAD_S)):
             described = archive_headers(feed.size) if feed else body_headers(method, body)
@@ -107,7 +109,7 @@ async def open_stream(  # noqa: PLR0913 - the parts of a request, by name
             await _read_head(reader)
         yield reader
     except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError) as failure:
-        raise EngineStreamError(str(failure) or type(failure).__name__) from failure
+        raise EngineStreamError(_describe(failure)) from failure
     finally:
         writer.close()
 
@@ -132,8 +134,17 @@ async def open_both_ways(
             writer.close()
         if isinstance(failure, EngineStreamError):
             raise
-        raise EngineStreamError(str(failure) or type(failure).__name__) from failure
+        raise EngineStreamError(_describe(failure)) from failure
     return reader, writer
+
+
+def _describe(failure: Exception) -> str:
+    """Return why a connection to the engine failed, for users."""
+    if isinstance(failure, TimeoutError):
+        return "the engine did not respond in time"
+    if isinstance(failure, asyncio.IncompleteReadError):
+        return "the engine closed the connection"
+    return str(failure) or type(failure).__name__
 
 
 async def _send(writer: asyncio.StreamWriter, request: bytes, feed: Feed | None = None) -> None:

@@ -467,7 +467,7 @@ def test_a_frame_that_claims_four_gigabytes_costs_nothing(tmp_path: Path) -> Non
         (b"hello\r\n\r\n", "not from a container engine"),
         (b"HTTP/1.0 2000 OK\r\n\r\n", "not from a container engine"),
         (b"HTTP/1.0 500 Oops\r\n\r\n", "500 the engine gave no reason"),
-        (b"", "0 bytes"),
+        (b"", "the engine closed the connection"),
         (b"x" * 600_000, "."),
     ],
 )
@@ -495,7 +495,7 @@ def test_a_silent_engine_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyP
         ):
             pass
 
-    with pytest.raises(EngineStreamError, match="TimeoutError"):
+    with pytest.raises(EngineStreamError, match="the engine did not respond in time"):
         asyncio.run(scene())
 
 
