@@ -26,19 +26,22 @@ _FIRST_S = 1.5
 _ONE_BY_ONE = 4
 
 
-def until_placed(api: Api, item: WorkloadView, reporter: Reporter) -> WorkloadView:
+def until_placed(api: Api, item: WorkloadView, reporter: Reporter, limit_s: float | None) -> WorkloadView:
     """Wait until every replica runs or has ended, or waits only for room.
 
     Raises:
-        SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`.
+        SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`,
+            or after ``limit_s`` if that is longer.
     """
+    # Versions before 0.4.0 ignored the limit here, so a short one must not make their scripts fail.
+    limit_s = max(PLACE_S, limit_s or 0)
     report_delay = delay_reporter(api, reporter)
     try:
         item = wait_until(
             lambda: report_delay(api.workloads.get(item.workload_id, wait=Goal.STARTED)),
             _is_settled,
-            timeout_s=PLACE_S,
-            late=partial(late, PLACE_S),
+            timeout_s=limit_s,
+            late=partial(late, limit_s),
             say=reporter.say,
         )
     except Exception:

@@ -240,8 +240,7 @@ def follows(cluster: Cluster, _device: Machine, line: str) -> None:
 
 def starts_web(cluster: Cluster, _device: Machine, line: str) -> None:
     """``run`` waits for 30 s, and without KVM an engine can take a minute to start a container."""
-    done = cluster.site.type(cluster.server, line, check=False)
-    assert done.code == 0 or "SWL-511: web is still starting" in done.text
+    cluster.type(line.replace(" run ", " run --timeout 5m "))
     cluster.until("stratoswarm ps | grep -E '^web +running +2/2 '")
 
 

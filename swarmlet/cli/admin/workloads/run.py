@@ -65,7 +65,8 @@ def add_run(parser: Parser) -> None:
     parser.add_argument(
         "--timeout",
         metavar="TIME",
-        help="with --wait or --attach: stop waiting after this time and exit with code 7",
+        help="stop waiting after this time and exit with code 7; without --wait or --attach, this is the"
+        f" time for the workload to start, at least {wait.PLACE_S:g}s",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the workload"
@@ -158,7 +159,7 @@ def _followed(  # noqa: PLR0913 - a workload, the options, and how long to wait
         elif args.detach:
             wait.delay_reporter(api, render)(item)
         else:
-            item = wait.until_placed(api, item, render)
+            item = wait.until_placed(api, item, render, limit_s)
             item = wait.after_first_moments(api, item) if may_miss_file else item
     except KeyboardInterrupt:
         _show_submitted(item, args.output, render)

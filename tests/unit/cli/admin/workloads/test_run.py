@@ -160,6 +160,16 @@ def test_a_wait_that_is_over_says_that_the_workload_goes_on(capsys: pytest.Captu
     assert "stratoswarm stop lamp" in failure.next
 
 
+@pytest.mark.parametrize(("default_s", "waited"), [(0.1, "1 s"), (1.1, "1.1 s")])
+def test_timeout_extends_the_wait_for_a_start_and_never_shortens_it(
+    default_s: float, waited: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("swarmlet.client.wait.PLACE_S", default_s)
+    item = msgspec.structs.replace(RUNNING, state=WorkloadState.STARTING)
+    with pytest.raises(SwarmletError, match=f"lamp is still starting after {waited}"):
+        call(item, "run", "--timeout", "1s", "--", "x")
+
+
 def test_a_workload_that_no_node_fits_is_still_named_on_stdout(capsys: pytest.CaptureFixture[str]) -> None:
     item = msgspec.structs.replace(RUNNING, state=WorkloadState.PENDING, reason="no node", running=0)
     with pytest.raises(SwarmletError) as caught:
