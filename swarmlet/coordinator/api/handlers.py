@@ -145,11 +145,11 @@ async def list_events(call: Call[None]) -> Listing[Happening]:
 async def audit(call: Call[None]) -> Listing[AuditRecord]:
     """``GET /v1/audit``."""
     page, before = call.query.page(paging.RECORDS, paging.MOST_RECORDS), call.query.number("before", 1, 2**62)
+    everything, verify = call.query.flag("all"), call.query.flag("verify", default=True)
     if call.query.flag("people") or "about" in call.query:
         from swarmlet.coordinator.control import changes  # noqa: PLC0415 - when somebody looks
 
         return await changes.listing(call.context, page, call.query.get("about", ""))
-    everything, verify = call.query.flag("all"), call.query.flag("verify", default=True)
     return await events.audit(call.context, page, before, everything=everything, verify=verify)
 
 

@@ -18,6 +18,10 @@ CONFIG = """
 [checks.not_a_server_error]
 expected-statuses = ["2xx", "4xx", "503"]
 
+# The default statuses, and 413 for a body above the size limit.
+[checks.negative_data_rejection]
+expected-statuses = [400, 401, 403, 404, 405, 406, 409, 413, 415, 422, 428, 429, "5xx"]
+
 [parameters]
 follow = "false"
 

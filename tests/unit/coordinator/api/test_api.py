@@ -500,6 +500,8 @@ async def test_a_method_without_a_row_is_refused(tmp_path, method) -> None:
         "/v1/nodes?all=perhaps",
         "/v1/audit?limit=0",
         "/v1/audit?limit=x",
+        "/v1/audit?about=web&verify=null",
+        "/v1/audit?people=true&all=perhaps",
         "/v1/audit?limit=%F0%9F%98%80",
         "/v1/audit?before=99999999999999999999",
     ],
