@@ -309,11 +309,11 @@ def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
 def test_an_agent_that_is_killed_during_a_restore_leaves_no_hidden_copy(
     home: Home, image: str, engine: docker.APIClient, tmp_path: Path
 ) -> None:
+    # Other tests share the engine, and have volumes of the same name.
+    labels = ["stratoswarm.volume=db.0.data", f"{identity.LABEL_NODE}={home.node(home.own_node)['node_uid']}"]
+
     def volumes() -> set[str]:
-        return {
-            one["Name"]
-            for one in engine.volumes(filters={"label": "stratoswarm.volume=db.0.data"})["Volumes"] or ()
-        }
+        return {one["Name"] for one in engine.volumes(filters={"label": labels})["Volumes"] or ()}
 
     script = (
         "[ -e /data/0 ] || for n in 0 1 2 3 4 5 6 7 8 9; do head -c 9000000 /dev/urandom > /data/$$n; done"
