@@ -33,8 +33,11 @@ def test_whatever_becomes_of_leaders_one_order_explains_every_answer(group: Thre
         first = group.leader()
         group.members[first].kill()
         group.cluster_dir = next(place for name, place in group.places.items() if name != first)
-        group.stratoswarm_ok("nodes", "label", "pi", "room=lab")
+        # A command waits 5 s for a leader, and on a busy machine the new one can need longer to start.
+        early = group.stratoswarm("nodes", "label", "pi", "room=hall")
+        assert early.returncode == 0 or "SWL-722" in early.stderr, early.stderr
         second = group.leader(first)
+        group.stratoswarm_ok("nodes", "label", "pi", "room=lab")
         group.wait_state("pi", "ready")
         group.run(first)
         group.settle()

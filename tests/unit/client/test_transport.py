@@ -72,6 +72,13 @@ class Peer:
         }
 
 
+def test_a_change_is_sent_again_until_a_leader_is_elected(tmp_path: Path) -> None:
+    no_leader = body_of(error("SWL-722"))
+    peer = Peer(tmp_path / "s", no_leader, no_leader, b'{"done": true}')
+    assert Transport(str(tmp_path / "s")).change(dict, "POST", "/v1/x", {"a": 1}) == {"done": True}
+    assert (len(peer.keys()), len(peer.requests)) == (1, 3)
+
+
 def test_a_connection_serves_all_requests_until_the_coordinator_ends_it(tmp_path: Path) -> None:
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     listener.bind(str(tmp_path / "s"))
