@@ -84,10 +84,18 @@ def test_a_script_and_a_secret_come_from_a_socket_as_sshd_gives_it(home: World) 
     assert piped(script, words) == b"sesame open\n"
 
 
-def test_attached_and_kept_output_is_whole_however_fast_it_is_written(home: World) -> None:
-    numbers = "".join(f"{number}\n" for number in range(1, 100_001))
+@pytest.fixture
+def numbers() -> str:
+    """The output of ``seq 100000``."""
+    return "".join(f"{number}\n" for number in range(1, 100_001))
+
+
+def test_attached_output_is_whole_however_fast_it_is_written(home: World, numbers: str) -> None:
     is_whole = home.stratoswarm_ok("run", "--attach", "--", "seq", "100000") == numbers
     assert is_whole
+
+
+def test_kept_output_is_whole_however_fast_it_is_written(home: World, numbers: str) -> None:
     home.stratoswarm_ok("run", "--name", "flood", "--logs-keep", "1d", "--wait", "--", "seq", "100000")
     is_whole = home.stratoswarm_ok("logs", "flood") == numbers
     assert is_whole
