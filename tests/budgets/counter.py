@@ -22,6 +22,9 @@ _MAKING = frozenset({"mkdir", "mkdirat", "symlink", "symlinkat", "link", "linkat
 #: Paths that depend on the machine and the test's place (control groups, mount points), our own file, and
 #: SQLite's log, which each reading thread opens with O_CREAT at its first read.
 _ASIDE = re.compile(r'"/sys/|"/proc/|/work/[^/]+/tmp/|\.calls"|\.db-wal"')
+#: What the coordinator saves on timers: the measurements of nodes every 30 s, and the epoch of the mesh. On a
+#: busy machine each try of a test is long enough to include one.
+_ON_TIMERS = re.compile(r'/history(/hour)?(/[\d.]+)?"|/mesh-epoch\.new"')
 _COUNTED = Path(__file__).with_name("counted.py")
 _SYNCS = frozenset({"fsync", "fdatasync"})
 
@@ -43,6 +46,11 @@ class Counts(NamedTuple):
 def least(tries: Iterable[Counts]) -> Counts:
     """Return the least of each count: timers and a busy machine only add to them."""
     return Counts(*map(min, zip(*tries, strict=True)))
+
+
+def _counts_as_file(system_call: str, arguments: str) -> bool:
+    creates = system_call in _MAKING or "O_CREAT" in arguments
+    return creates and not _ASIDE.search(arguments) and not _ON_TIMERS.search(arguments)
 
 
 class Counter:
@@ -75,7 +83,7 @@ class Counter:
         counts = Counts(
             calls - self._before[0],
             len(made),
-            sum((name in _MAKING or "O_CREAT" in rest) and not _ASIDE.search(rest) for name, rest in made),
+            sum(_counts_as_file(*call) for call in made),
             sum(name in _SYNCS for name, _ in made),
             modules - self._before[1],
         )

@@ -177,7 +177,7 @@ def test_the_budget_of_a_task_tells_the_release_whose_tasks_were_slow(tmp_path: 
 
 def test_a_task_costs_the_coordinator_no_more_when_many_others_wait(scene: Scene) -> None:
     tries = []
-    for _ in range(2):  # every five minutes the coordinator opens its file of measurements
+    for _ in range(2):  # the coordinator may create its file of events during the first
         scene.agent.take(), scene.coordinator.take()
         path = start_tasks(scene, 500, 20)
         tries.append(scene.coordinator.take().each(scene.agent.counter.seen("execve")))
