@@ -319,6 +319,9 @@ class _Trip:
         return (self._step(*step, as_admin=True) if is_needed else done), is_needed
 
     def _follow_advice(self, done: Done, *step: str) -> bool:
+        if self._journey.front == "kubectl" and "timed out waiting" in done.output and not self._can_run():
+            self._expect_lost_node_in_conditions()
+            return False
         done, as_admin = self._as_admin_if_needed(done, *step)
         for _ in range(2):
             if done.code == 0 or rules.says_who(done.output):
@@ -332,6 +335,13 @@ class _Trip:
         if done.code != 0:
             self.findings.append(Finding("advice", f"{step[0]} is refused with no way out: {done.output}"))
         return done.code == 0
+
+    def _expect_lost_node_in_conditions(self) -> None:
+        """Check that the Deployment names the lost node, since kubectl's own timeout error cannot."""
+        shown = self._cluster.kubectl("get", "deployment/store", "-ojsonpath={.status.conditions[*].message}")
+        self._note(f"conditions: {shown.output}")
+        if not re.search(r"\bright\b.* is down", shown.output):
+            self.findings.append(Finding("status", f"the conditions hide the lost node: {shown.output}"))
 
     # ---- waiting
 
