@@ -171,10 +171,19 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
 
 
-def timed_out(expected: ChangeView, item: WorkloadView, seconds: float) -> SwarmletError:
+def _blocker(item: WorkloadView, others: Iterable[WorkloadView]) -> WorkloadView | None:
+    """Return the part of an app that has no node, if ``item`` only waits for other parts of that app."""
+    parts = (one for one in others if one.spec.together and one.spec.app == item.spec.app)
+    unplaced = (one for one in parts if one.state is WorkloadState.PENDING and one.reason)
+    return next(unplaced, None) if awaits_its_turn(item) else None
+
+
+def timed_out(
+    expected: ChangeView, item: WorkloadView, seconds: float, others: Iterable[WorkloadView] = ()
+) -> SwarmletError:
     """Return the error after a time limit; an update that is being rolled back has failed already."""
     if item.update is None or item.update.failed != expected.version or item.version == expected.version:
-        return wait.late(seconds, item)
+        return wait.late(seconds, _blocker(item, others) or item)
     return error(
         Code.UPDATE_FAILED,
         workload=item.name,

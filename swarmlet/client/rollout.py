@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -32,7 +33,7 @@ from swarmlet.model.causes import cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.rollout import PROBATION_MS, Obstacle, Phase
-from swarmlet.model.views import WorkloadView
+from swarmlet.model.views import WaitsFor, WorkloadView
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import is_service
 
@@ -126,7 +127,9 @@ def follow(
                     )
                     return
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
-                raise timed_out(followed.told, item, limit)
+                queued = (one.told for one in results if one.item.waits_for is WaitsFor.ROOM)
+                others = chain(items.values(), (api.workloads.get(one.workload_id) for one in queued))
+                raise timed_out(followed.told, item, limit, others)
         pending = pending or [_Followed(api, told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)

@@ -173,11 +173,15 @@ def best_place(cluster: ClusterState, pool: NodePool, specs: Collection[tuple[Wo
             if used_ms:
                 homes[max(used_ms, key=lambda uid: (used_ms[uid], uid))] += 1
     if homes:
-        there = f"name=={cluster.nodes[_commonest(homes)].name}"
-        at_home = [(replace(spec, constraints=(*spec.constraints, there)), count) for spec, count in specs]
-        best = best_node(pool, at_home)
+        home = cluster.nodes[_commonest(homes)]
+        best = best_node(pool, [(pinned_to(spec, home), count) for spec, count in specs])
         return best._replace(may_come=True)
     return best_node(pool, specs)
+
+
+def pinned_to(spec: WorkloadSpec, node: NodeRecord) -> WorkloadSpec:
+    """Return a workload with a constraint that only this node meets."""
+    return replace(spec, constraints=(*spec.constraints, f"name=={node.name}"))
 
 
 def best_node(pool: NodePool, specs: Iterable[tuple[WorkloadSpec, int]]) -> Best:

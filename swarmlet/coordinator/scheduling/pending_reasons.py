@@ -15,9 +15,10 @@ from swarmlet.coordinator.feasibility.absent_agents import at_best
 from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet, unused_engine_of
 from swarmlet.coordinator.feasibility.groups import Group
+from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, pinned_to, total_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import names_error
 from swarmlet.model.cloud import INTERRUPTIBLE
 from swarmlet.model.cloud import LABELS as CLOUD_LABELS
@@ -29,7 +30,8 @@ from swarmlet.model.features import names as every_feature
 from swarmlet.model.folders import share_command
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
+from swarmlet.model.spec import Mode
 from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import Resources
@@ -53,15 +55,16 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     """Return what a replica of ``workload`` waits for if cluster and workload stay as they are."""
     if names_error(workload.pending_reason, LOST):
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
-    may_be_tied = workload.spec.volumes or workload.spec.together or workload.rollout.moved
-    homes = (home_of(cluster, workload, replica) for replica in (workload.numbers if may_be_tied else ()))
+    members = [*members_of(cluster, workload.spec.app)] if workload.spec.together else []
+    tied = [*filter(_may_be_tied, members or [workload])]
+    homes = (home_of(cluster, row, replica) for row in tied for replica in row.numbers)
     for home in filter(None, homes):
         if home.state is not NodeState.READY or home.notice:
-            step = _START + (_RESTORE if workload.spec.volumes else "")
+            step = _START + (_RESTORE if any(row.spec.volumes for row in tied) else "")
             return Prospect(
                 WaitsFor.NODE, step.format(name=home.name) if home.state is NodeState.DOWN else ""
             )
-    demand, waits_for, down = demand_of(workload.spec), WaitsFor.CHANGE, ""
+    demand, waits_for, down = _placement_demand(cluster, workload, members), WaitsFor.CHANGE, ""
     records = cluster.latest(workload.workload_id).values()
     nodes = filter(None, (cluster.nodes.get(record.node_uid) for record in records))
     away = next((_START.format(name=node.name) for node in nodes if node.state is NodeState.DOWN), "")
@@ -77,6 +80,32 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     if waits_for is WaitsFor.CHANGE:
         return Prospect(waits_for, remedy(cluster, demand, in_file=bool(workload.spec.app)))
     return Prospect(waits_for, away or down)
+
+
+def _may_be_tied(workload: WorkloadRecord) -> bool:
+    return bool(workload.spec.volumes or workload.spec.together or workload.rollout.moved)
+
+
+def _needs_node(record: AssignmentRecord | None) -> bool:
+    return record is None or not (is_live(record) or record.state in ENDED_ITSELF)
+
+
+def _placement_demand(
+    cluster: ClusterState, workload: WorkloadRecord, members: Collection[WorkloadRecord]
+) -> Demand:
+    """Return what the first missing replica needs: the node of its data or app, or one for the whole app."""
+    spec, latest = workload.spec, cluster.latest(workload.workload_id)
+    numbers = workload.numbers if _may_be_tied(workload) and spec.mode is not Mode.DAEMON else ()
+    missing = next((one for one in numbers if _needs_node(latest.get(one))), None)
+    if missing is None:
+        return demand_of(spec)
+    node = home_of(cluster, workload, missing)
+    if node is None and members:
+        seat = current_seat(cluster, spec.app, members)
+        if seat is None:
+            return total_of((member.spec, member.wanted) for member in members)
+        node = seat.node
+    return demand_of(spec if node is None else pinned_to(spec, node))
 
 
 def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand) -> str:

@@ -247,6 +247,24 @@ def test_a_time_limit_does_not_hide_that_an_update_has_failed() -> None:
     assert timed_out(told, exchanged(Phase.ROLLING, 4), 60).code == "SWL-511"
 
 
+def test_a_timeout_names_the_part_of_an_app_that_has_no_node() -> None:
+    def part(name, state, app="shop", assignments=(), **fields):
+        spec = msgspec.structs.replace(SPEC, app=app, together=Together(names=(name,)))
+        return web(name=name, spec=spec, state=state, running=0, assignments=assignments, **fields)
+
+    waiting = part("web", WorkloadState.STARTING)
+    setup = part("setup", WorkloadState.PENDING, reason="pi is down", remedy="bring pi back online")
+    error = timed_out(change(), waiting, 60, [waiting, setup])
+    assert (error.code, error.next) == ("SWL-511", "bring pi back online")
+    assert "setup is still pending (pi is down)" in str(error)
+    for item, other in [
+        (waiting, part("setup", WorkloadState.RUNNING)),
+        (waiting, part("setup", WorkloadState.PENDING, app="blog", reason="pi is down")),
+        (part("web", WorkloadState.STARTING, assignments=(HERE,)), setup),
+    ]:
+        assert "web is still starting" in str(timed_out(change(), item, 60, [item, other]))
+
+
 def test_nobody_waits_for_an_unchanged_service_that_has_turned_unhealthy() -> None:
     told, item = change(Change.UNCHANGED), web(state=WorkloadState.STARTING, running=0, condition="unhealthy")
     assert not is_first_start(told, item)

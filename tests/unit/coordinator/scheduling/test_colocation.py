@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.applications import in_application, seat_for
 from swarmlet.coordinator.scheduling.node_pool import NodePool
+from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.rebalance import crowded_out
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
@@ -25,6 +26,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import Order, UpdatePolicy
+from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Kind, Resources, RestartPolicy
 from tests.fakes.judging import apply
@@ -106,6 +108,49 @@ def test_one_constraint_decides_for_all() -> None:
     made = cluster([host("a"), host("b"), host("c")], rows)
     decide(made)
     assert set(places(made).values()) == {"uid-b"}
+
+
+DOWN, CORDONED = {"state": NodeState.DOWN}, {"availability": Availability.CORDONED}
+PINNED = {"constraints": ("name==b",)}
+
+
+@pytest.mark.parametrize(
+    ("b", "db", "running", "waits_for", "advice"),
+    [
+        (DOWN, PINNED, "", WaitsFor.NODE, "bring b back online"),
+        (DOWN, {"volumes": DATA}, "db", WaitsFor.NODE, "restore a backup"),
+        (CORDONED, PINNED, "", WaitsFor.CHANGE, "nodes uncordon b"),
+        (CORDONED, {}, "db", WaitsFor.CHANGE, "nodes uncordon b"),
+        ({}, asking(7000), "", WaitsFor.CHANGE, ""),
+        ({}, PINNED, "other", WaitsFor.ROOM, ""),
+        ({}, {}, "db other", WaitsFor.ROOM, ""),
+    ],
+)
+def test_a_part_that_would_fit_elsewhere_waits_for_what_its_app_needs(b, db, running, waits_for, advice):
+    rows = [service("web", **asking(1000)), service("db", **db)]
+    rows += [service("other", "blog", **asking(7000))] if "other" in running else []
+    made = cluster(
+        [host("a"), host("b", **b)], rows, [assignment(name, node_uid="uid-b") for name in running.split()]
+    )
+    assert "web" in decide(made).pending
+    prospect = prospect_of(made, made.workloads["web"])
+    assert prospect.waits_for is waits_for
+    assert advice in prospect.remedy
+
+
+def test_a_replica_whose_data_is_on_a_cordoned_node_does_not_wait_for_room() -> None:
+    row = service("db", "", together=UNSET, volumes=DATA)
+    lost = assignment("db", node_uid="uid-b", state=AssignmentState.LOST)
+    made = cluster([host("a"), host("b", **CORDONED)], [row], [lost])
+    assert "db" in decide(made).pending
+    assert prospect_of(made, made.workloads["db"]) == (WaitsFor.CHANGE, "stratoswarm nodes uncordon b")
+
+
+def test_the_data_of_a_finished_task_does_not_tie_the_next_one() -> None:
+    row = service("job", "", together=UNSET, volumes=DATA, replicas=2, restart=RestartPolicy.NEVER)
+    done = assignment("job", node_uid="uid-b", state=AssignmentState.SUCCEEDED)
+    made = cluster([host("a"), host("b", **CORDONED)], [row], [done])
+    assert prospect_of(made, row).waits_for is WaitsFor.ROOM
 
 
 def test_a_new_service_joins_the_others_or_says_why_not() -> None:
