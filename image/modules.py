@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -45,7 +46,7 @@ def _imports(nodes: Iterable[ast.AST]) -> Iterator[ast.Import | ast.ImportFrom]:
             yield node
         elif isinstance(node, ast.If) and _only_for_others(node.test):
             yield from _imports(node.orelse)
-        else:
+        elif not isinstance(node, ast.expr):  # an expression contains no statements
             yield from _imports(ast.iter_child_nodes(node))
 
 
@@ -62,6 +63,13 @@ def imported(tree: ast.Module, module: str, package: bool) -> Iterator[str]:
             base = ".".join([*kept, *([base] if base else [])])
         yield base
         yield from (f"{base}.{alias.name}" for alias in node.names)
+
+
+@cache
+def imports_of(module: str, source: Source) -> tuple[str, ...]:
+    """Return what a module imports; its file is parsed only once."""
+    tree = ast.parse(source.path.read_bytes(), filename=str(source.path))
+    return tuple(imported(tree, module, source.package))
 
 
 def _parents(name: str) -> Iterator[str]:
@@ -94,9 +102,7 @@ def reachable(roots: Sequence[str], known: Mapping[str, Source], left_out: Seque
             if name in found or name not in known or without(name, left_out):
                 continue
             found.add(name)
-            source = known[name]
-            tree = ast.parse(source.path.read_bytes(), filename=str(source.path))
-            waiting.extend(imported(tree, name, source.package))
+            waiting.extend(imports_of(name, known[name]))
     return found
 
 
@@ -111,9 +117,7 @@ def unknown(names: Iterable[str], known: Mapping[str, Source], elsewhere: Iterab
     there = {name.split(".")[0] for name in known} | {name.split(".")[0] for name in elsewhere}
     found: dict[str, str] = {}
     for name in sorted(names):
-        source = known[name]
-        tree = ast.parse(source.path.read_bytes(), filename=str(source.path))
-        for wanted in imported(tree, name, source.package):
+        for wanted in imports_of(name, known[name]):
             if wanted and wanted.split(".")[0] not in there:
                 found.setdefault(wanted.split(".")[0], name)
     return found

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import fnmatch
 import importlib.metadata
 import marshal
@@ -115,7 +114,7 @@ def test_the_clusters_side_imports_nothing_that_its_image_leaves_out() -> None:
     """Its image is not built for every change, and a module that is missing there ends a command."""
     optional = {"cffi", "_sha256", "swarmlet.system.windows"}  # their imports are tried, or not for Linux
     for name, source in modules.sources([ROOT / "swarmlet"]).items():
-        imported = modules.imported(ast.parse(source.path.read_text()), f"swarmlet.{name}", source.package)
+        imported = modules.imports_of(f"swarmlet.{name}", source)
         assert not set(imported) & MANIFEST["left_out"].keys() - optional, name
 
 
