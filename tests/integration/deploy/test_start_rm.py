@@ -64,6 +64,19 @@ def test_an_app_starts_as_it_was_and_its_data_goes_only_when_asked(world: World)
     assert (listed(world, "--all"), world.ask("/v1/volumes")["items"]) == ([], [])
 
 
+def test_start_fails_every_time_while_the_app_cannot_run(world: World) -> None:
+    cluster(world, "a")
+    deploy(world, "git", db=service("a"))
+    world.stratoswarm_ok("stop", "--app", "git")
+    world.stratoswarm_ok("nodes", "cordon", "a")
+    for _ in range(2):
+        waiting = world.stratoswarm("start", "git")
+        assert (waiting.returncode, "nodes uncordon" in waiting.stderr) == (6, True), waiting.stderr
+    world.stratoswarm_ok("nodes", "uncordon", "a")
+    world.stratoswarm_ok("start", "git")
+    assert world.workload("db")["running"] == 1
+
+
 @pytest.mark.docker
 def test_the_commands_named_at_an_uninstall_remove_what_is_left_in_the_engine(world: World) -> None:
     image = f"swarmlet-test-leftovers-{uuid.uuid4().hex[:12]}"

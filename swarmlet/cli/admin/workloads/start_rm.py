@@ -44,13 +44,12 @@ def start(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
     def start_one(name: str) -> None:
         view = api.deployments.start(name)
-        changed = [item for item in view.items if item.change not in {Change.UNCHANGED, Change.GONE}]
         for warning in view.warnings:
             render.warn(warning)
         render.out(name)
-        if not changed:
+        if all(item.change in {Change.UNCHANGED, Change.GONE} for item in view.items):
             render.say(f"{name} is not stopped")
-        started.extend(changed)
+        started.extend(view.items)  # a part that was not stopped may not be running either
 
     code = with_each(args.app, start_one, render)
     return code if args.detach else max(code, follow_changes(started, api, render, None))
