@@ -16,7 +16,7 @@ from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, 
 from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet, unused_engine_of
 from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, pinned_to, total_of
-from swarmlet.coordinator.scheduling.volume_affinity import home_of
+from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import names_error
@@ -57,14 +57,15 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
     members = [*members_of(cluster, workload.spec.app)] if workload.spec.together else []
     tied = [*filter(_may_be_tied, members or [workload])]
-    homes = (home_of(cluster, row, replica) for row in tied for replica in row.numbers)
+    shared = SharedVolumes(cluster)
+    homes = (shared.of(row, replica).node for row in tied for replica in row.numbers)
     for home in filter(None, homes):
         if home.state is not NodeState.READY or home.notice:
             step = _START + (_RESTORE if any(row.spec.volumes for row in tied) else "")
             return Prospect(
                 WaitsFor.NODE, step.format(name=home.name) if home.state is NodeState.DOWN else ""
             )
-    demand, waits_for, down = _placement_demand(cluster, workload, members), WaitsFor.CHANGE, ""
+    demand, waits_for, down = _placement_demand(cluster, shared, workload), WaitsFor.CHANGE, ""
     records = cluster.latest(workload.workload_id).values()
     nodes = filter(None, (cluster.nodes.get(record.node_uid) for record in records))
     away = next((_START.format(name=node.name) for node in nodes if node.state is NodeState.DOWN), "")
@@ -90,17 +91,16 @@ def _needs_node(record: AssignmentRecord | None) -> bool:
     return record is None or not (is_live(record) or record.state in ENDED_ITSELF)
 
 
-def _placement_demand(
-    cluster: ClusterState, workload: WorkloadRecord, members: Collection[WorkloadRecord]
-) -> Demand:
+def _placement_demand(cluster: ClusterState, shared: SharedVolumes, workload: WorkloadRecord) -> Demand:
     """Return what the first missing replica needs: the node of its data or app, or one for the whole app."""
     spec, latest = workload.spec, cluster.latest(workload.workload_id)
     numbers = workload.numbers if _may_be_tied(workload) and spec.mode is not Mode.DAEMON else ()
     missing = next((one for one in numbers if _needs_node(latest.get(one))), None)
     if missing is None:
         return demand_of(spec)
-    node = home_of(cluster, workload, missing)
-    if node is None and members:
+    node, together = shared.of(workload, missing)
+    members = [*members_of(cluster, spec.app)] if node is None and (spec.together or together) else []
+    if members:
         seat = current_seat(cluster, spec.app, members)
         if seat is None:
             return total_of((member.spec, member.wanted) for member in members)

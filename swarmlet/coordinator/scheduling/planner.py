@@ -60,13 +60,12 @@ from swarmlet.coordinator.scheduling.replica_steps import (
     judge,
     patience,
 )
-from swarmlet.coordinator.scheduling.shared_volumes import Shared, SharedVolumes
+from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
 from swarmlet.coordinator.scheduling.updates import application_order
 from swarmlet.coordinator.scheduling.updates.application_revert import revert_of
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import advance
-from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, misses_volume, why_lost
@@ -470,10 +469,8 @@ class _Planner:
         table: int,
     ) -> tuple[Choice, bool]:
         """Choose the node of one replica; also return whether volumes tie the replica to a node."""
-        home, rollout = home_of(self._cluster, workload, replica), workload.rollout
-        shared = self._shared.of(workload, replica) if home is None else Shared()
-        home = home or shared.node
-        seat = own_seat or self._applications.seat(shared.together or workload)
+        (home, together), rollout = self._shared.of(workload, replica), workload.rollout
+        seat = own_seat or self._applications.seat(together or workload)
         if loss := loss_of(self._cluster, workload, replica):
             choice = Choice(None, (), why_lost(self._cluster, loss))
         elif home is not None:

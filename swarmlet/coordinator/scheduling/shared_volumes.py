@@ -51,7 +51,7 @@ def why_split(cluster: ClusterState, rows: Iterable[WorkloadRecord]) -> str:
 
 
 class Shared(NamedTuple):
-    """The node of other users of a replica's volumes, and one of them that runs with its application."""
+    """The node with a replica's volumes or their other users, and one of those that runs with its app."""
 
     node: NodeRecord | None = None
     together: WorkloadRecord | None = None
@@ -67,7 +67,9 @@ class SharedVolumes:
         self._chosen: dict[int, NodeRecord] = {}
 
     def of(self, workload: WorkloadRecord, replica: int) -> Shared:
-        """Return what decides about the node of a replica that has none with its volumes."""
+        """Return how volumes decide the node of a replica: first its own, then those of their other users."""
+        if home := home_of(self._cluster, workload, replica):
+            return Shared(home)
         group = self._group(workload, replica)
         if id(group) in self._chosen:
             return Shared(self._chosen[id(group)])

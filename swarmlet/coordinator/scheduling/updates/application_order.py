@@ -47,7 +47,9 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
         # A service is down while it waits, and the room that an update lacks may come from this one.
         is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if is_task else {*Obstacle})
         if not is_stuck and _has_old_copy(application, other):
-            reason = f"waits for {name}, which restarts{_delay(other)}"
+            is_unplaced = other.pending_reason and not other.rollout.why
+            state = f"is pending: {other.pending_reason}" if is_unplaced else f"restarts{_delay(other)}"
+            reason = f"waits for {name}, which {state}"
             return Why(reason, Cause(CauseKind.WAITING, fields={"name": name}))
     for other in application.members if is_task else ():
         is_pending = (

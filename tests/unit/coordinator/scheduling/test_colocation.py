@@ -19,11 +19,12 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.spec import Together, Volume
+from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.views import WaitsFor
@@ -136,6 +137,16 @@ def test_a_part_that_would_fit_elsewhere_waits_for_what_its_app_needs(b, db, run
     prospect = prospect_of(made, made.workloads["web"])
     assert prospect.waits_for is waits_for
     assert advice in prospect.remedy
+
+
+def test_a_service_that_waits_for_a_task_without_a_node_says_why_the_task_has_none() -> None:
+    earlier = service("setup", restart=RestartPolicy.NEVER, **PINNED)
+    again = replace(earlier, workload_id="again", created_ms=earlier.created_ms + 1)
+    web = service("web", together=Together(("web",), after={"setup": Condition.SUCCEEDED}))
+    done = assignment("setup", node_uid="uid-b", state=AssignmentState.SUCCEEDED)
+    made = cluster([host("a"), host("b", **DOWN)], [earlier, again, web], [done])
+    why = decide(made).pending["again"]
+    assert current_status(made, made.workloads["web"]).reason == f"waits for setup, which is pending: {why}"
 
 
 def test_a_replica_whose_data_is_on_a_cordoned_node_does_not_wait_for_room() -> None:

@@ -8,14 +8,17 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.applications import pool_of
+from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.shared_volumes import why_split
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.transfers.move_plans import target_for, unit_of
 from swarmlet.errors import SwarmletError
+from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.spec import Together, Volume
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.views import WaitsFor
 from tests.fakes.judging import apply
 from tests.fakes.records import assignment, node, workload
 from tests.unit.coordinator.scheduling.test_volume_affinity import DATA, cluster, decide
@@ -49,6 +52,22 @@ def test_a_user_outside_the_network_of_its_application_is_placed_and_moved_with_
     apply(made, decide(made))
     for row in rows:
         assert {name for name, _ in unit_of(made, row, 0).replicas} == {"web", "both", "first"}
+
+
+@pytest.mark.parametrize(
+    ("b", "waits_for", "advice"),
+    [
+        ({"state": NodeState.DOWN}, WaitsFor.NODE, "bring b back online; if the node is lost"),
+        ({"availability": Availability.CORDONED}, WaitsFor.CHANGE, "stratoswarm nodes uncordon b"),
+    ],
+)
+def test_a_user_waits_for_the_node_of_the_other_users_and_not_for_room(b, waits_for, advice) -> None:
+    rows = [workload(name, app="shop", volumes=volumes) for name, volumes in USERS.items()]
+    made = cluster([node("a"), node("b", **b)], rows, [assignment("first", node_uid="uid-b")])
+    assert "second" in decide(made).pending
+    prospect = prospect_of(made, made.workloads["second"])
+    assert prospect.waits_for is waits_for
+    assert prospect.remedy.startswith(advice)
 
 
 def test_users_that_an_earlier_release_placed_apart_are_named_and_not_moved() -> None:
