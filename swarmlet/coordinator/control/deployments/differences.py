@@ -136,7 +136,7 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
     if goes_on and not counts:
         return Difference(Change.ADJUST, spec, row, detail)
     if over and not (is_service(before) and is_service(spec) and before.restart is not RestartPolicy.ALWAYS):
-        return Difference(Change.CREATE, spec, None, detail)
+        return Difference(Change.CREATE, spec, None, f"{detail}; runs again")
     if ends_by_itself(before) or ends_by_itself(spec) or _is_everywhere(before) is not _is_everywhere(spec):
         return Difference(Change.REPLACE, spec, row, detail)
     return Difference(Change.SCALE if goes_on else Change.UPDATE, spec, row, detail)

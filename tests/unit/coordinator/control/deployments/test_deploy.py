@@ -74,6 +74,18 @@ async def test_what_failed_is_tried_again_by_the_same_file(tmp_path) -> None:
         assert (again["job"]["change"], again["job"]["detail"]) == ("create", "the previous run failed")
 
 
+async def test_a_finished_task_that_was_changed_is_said_to_run_again(tmp_path) -> None:
+    async with api(tmp_path) as client:
+        await client.parts.join("pi")
+        job = {"name": "job", "kind": "process", "command": ["count"], "restart": "never"}
+        await deploy(client, job)
+        await placed(client, "job", 1)
+        [replica] = (await shown(client, "job"))["assignments"]
+        await client.parts.observe(replica["assignment_id"], AssignmentState.SUCCEEDED)
+        again = await deploy(client, job | {"command": ["count", "more"]})
+        assert (again["job"]["change"], again["job"]["detail"]) == ("create", "command; runs again")
+
+
 async def test_what_is_gone_from_the_file_ends_only_when_that_is_asked(tmp_path) -> None:
     async with api(tmp_path) as client:
         await client.parts.join("pi")
