@@ -370,6 +370,16 @@ async def test_a_version_that_came_back_is_still_rolled_back_when_it_keeps_exiti
         assert [bool(one.failure) for one in history] == [False, *[True] * (1 + bad_updates)]
 
 
+async def test_a_rollback_after_the_first_update_has_failed_points_to_the_history(tmp_path) -> None:
+    async with cluster(tmp_path) as client:
+        workload_id, second = await updated(client, app="shop")
+        await observe(client, second, State.FAILED, exit_code=1)
+        rows = client.parts.cluster.workloads
+        await client.parts.until(lambda: rows[workload_id].version == 1 and not rows[workload_id].changing)
+        _, answer = await client.ask("POST", f"/v1/workloads/{workload_id}/update", {"action": "revert"})
+        assert answer["error"]["next"] == "to choose one from  stratoswarm update history web,  pass  --to N"
+
+
 @pytest.mark.parametrize(("before_s", "ran_s", "version"), [(400, 1, 1), (400, 500, 2), (30, 1, 2)])
 async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_ran_longer(
     tmp_path, later, before_s, ran_s, version
