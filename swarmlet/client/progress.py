@@ -14,6 +14,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView
 from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
+from swarmlet.model.names import few
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
@@ -160,6 +161,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     if item.version != expected.version:
         serves = f"version {item.version} {'is still running' if item.running else 'is not running either'}"
         serves += f" (image {item.spec.image})" if item.spec.image else ""
+        serves += _not_rolled_back(item, expected.version)
         culprit = item.update and cause_of(item.update).other
         look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
         look = f"stratoswarm {look}"
@@ -169,6 +171,13 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         serves += "; it is not restarted without  restart: on-failure"
     fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
     return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
+
+
+def _not_rolled_back(item: WorkloadView, version: int) -> str:
+    """Return a remark on the offline nodes that may still run a failed version."""
+    stale = (one for one in item.assignments if one.version == version and one.state not in TERMINAL)
+    nodes = sorted({one.node for one in stale if one.node_state is NodeState.DOWN})
+    return f"; offline nodes keep version {version} until they are back: {few(nodes, 3)}" if nodes else ""
 
 
 def _blocker(item: WorkloadView, others: Iterable[WorkloadView]) -> WorkloadView | None:
@@ -309,7 +318,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     if update.obstacle is Obstacle.AWAY and (
         (update.updated and not item.down) or (update.phase is Phase.REVERTING and item.running)
     ):
-        rest = "the others follow" if update.updated < update.wanted else "the update finishes"
+        change = "rollback" if update.phase is Phase.REVERTING else "update"
+        rest = "the others follow" if update.updated < update.wanted else f"the {change} finishes"
         said = f"{runs}, and {rest} when their nodes are back: {update.why}"
         return ChangeStatus(said, End.THROUGH, patience_s)
     return ChangeStatus(f"{runs} and is waiting: {update.why}", End.WAITS, patience_s)

@@ -78,7 +78,9 @@ def summarise(refused: Mapping[str, NodeRefusal]) -> str:
     for reason, nodes in sorted(names.items(), key=lambda one: (late[one[0]], -len(one[1]), one[0])):
         told = ", ".join(nodes) if len(nodes) <= 3 else f"{nodes[0]}, {nodes[1]} and {len(nodes) - 2} others"
         parts.append(f"{told}: {refused[told].about(told).reason if len(nodes) == 1 else reason}")
-    return "; ".join(parts[:4]) + (f"; and {len(parts) - 4} more" if len(parts) > 4 else "")
+    if len(parts) > 4:
+        parts[4:] = ["and 1 more reason" if len(parts) == 5 else f"and {len(parts) - 4} more reasons"]
+    return "; ".join(parts)
 
 
 def planner_view(row: WorkloadRecord, record: AssignmentRecord, at_ms: int) -> Now:

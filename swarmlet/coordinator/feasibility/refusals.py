@@ -99,7 +99,8 @@ class Refusals:
             return "the cluster has no nodes"
         parts = [_part(merged[reason], reason) for reason in _commonest(merged, _REASONS)]
         more = len(inherited) + sum(reason not in inherited for reason in own_reasons) - _REASONS
-        return "; ".join(filter(None, (self._cause, *parts))) + (f"; and {more} more" if more > 0 else "")
+        rest = f"and {more} more reason{'s' * (more > 1)}" if more > 0 else ""
+        return "; ".join(filter(None, (self._cause, *parts, rest)))
 
     def by_reason(self) -> tuple[dict[str, _Refusing], list[str]]:
         """Return the refusing nodes by reason, and the reasons in the order of the summary."""

@@ -205,12 +205,23 @@ def _why(
     if failed is not None:
         return Why(failed.reason and f"replica {failed.replica} failed: {failed.reason}", cause_of(failed))
     if away := _on_nodes_away(current, nodes):
-        return Why(away)
+        return _with_online_trouble(away, current, nodes)
     if hidden := next((one for one in current if one.node_uid == ELSEWHERE and is_live(one)), None):
         return Why(
             f"replica {hidden.replica} is on a node that you may no longer use, so its state is hidden"
         )
     return _of_replicas(workload, current, nodes, failing)
+
+
+def _with_online_trouble(
+    away: str, current: Iterable[AssignmentRecord], nodes: Mapping[str, NodeRecord]
+) -> Why:
+    """Return the text about offline nodes, after the reason why a replica on another node is not running."""
+    for record in current:
+        node = nodes.get(record.node_uid)
+        if record.state in _STARTING and record.reason and node and node.state is NodeState.READY:
+            return Why(f"replica {record.replica}: {record.reason}; {away}", cause_of(record))
+    return Why(away)
 
 
 def _of_replicas(

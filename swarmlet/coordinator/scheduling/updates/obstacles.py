@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -61,13 +62,17 @@ def _is_under_way(workload: WorkloadRecord, copy: Copy, observed: Now) -> bool:
 
 
 def _waits_of(unfinished: list[Copy], observed: Now) -> Iterator[Wait]:
+    offline = defaultdict[str, list[int]](list)
     for copy in unfinished:
         if copy.node is not None and copy.node.state is NodeState.DOWN:
-            yield Wait(Obstacle.AWAY, f"replica {copy.number} is on {copy.node.name}, which is down")
+            offline[copy.node.name].append(copy.number)
         elif copy.number in observed.homeless:
             yield Wait(Obstacle.NO_FIT, observed.homeless[copy.number])
         elif not copy.stale:
             yield Wait(Obstacle.TROUBLE, unhealthy_reason(copy))
+    for name, numbers in offline.items():
+        replicas = f"{len(numbers)} replicas are" if numbers[1:] else f"replica {numbers[0]} is"
+        yield Wait(Obstacle.AWAY, f"{replicas} on {name}, which is down")
 
 
 def _foremost(waits: list[Wait]) -> Wait | None:
@@ -75,6 +80,7 @@ def _foremost(waits: list[Wait]) -> Wait | None:
     for obstacle in Obstacle:
         reasons = list(dict.fromkeys(wait.reason for wait in waits if wait.obstacle is obstacle))
         if reasons:
-            more = f"; and {len(reasons) - 1} more" if len(reasons) > 1 else ""
-            return Wait(obstacle, f"{reasons[0]}{more}")
+            others = len(reasons) - 1
+            noun = ("offline node" if obstacle is Obstacle.AWAY else "reason") + "s" * (others > 1)
+            return Wait(obstacle, f"{reasons[0]}; and {others} more {noun}" if others else reasons[0])
     return None

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.cli.output import tables
-from swarmlet.client.progress import End, change_status
+from swarmlet.client.progress import End, change_status, failure
 from swarmlet.coordinator.control import volumes
 from swarmlet.coordinator.control.logs.replica_text import earlier_one
 from swarmlet.coordinator.kube.owners import grouped
@@ -23,7 +23,7 @@ from swarmlet.model.runs import MOST_RUNS, Ran, last_runs
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Resources
-from tests.fakes.fleet import Fleet
+from tests.fakes.fleet import CRASHES, Fleet
 from tests.fakes.records import assignment
 from tests.unit.coordinator.scheduling.test_lost_volumes import DATA, KEPT, keep, set_up_anew, with_data
 
@@ -111,6 +111,58 @@ def test_an_updated_replica_still_counts_when_its_node_goes_offline() -> None:
         fleet.run(5)
         assert f"runs on 2 of 3 replicas ({count} of them offline)" in progress(fleet).said
         assert progress(fleet).end is end
+
+
+def test_an_offline_node_does_not_hide_why_a_replica_on_another_node_is_not_running() -> None:
+    fleet = daemon()
+    fleet.power("c", on=False)
+    fleet.trouble["b"] = "SWL-508: the process could not be started"
+    fleet.update(command=("serve", "2"))
+    fleet.run(30)
+    for said in (progress(fleet).said, ps(fleet.cluster)["WHY"]):
+        assert (
+            "replica 1: SWL-508: the process could not be started; replica 2 is on c, which is down" in said
+        )
+    assert current_status(fleet.cluster, fleet["w"]).cause.code == "SWL-508"
+
+
+@pytest.mark.parametrize(
+    ("names", "why"),
+    [
+        ("a", "3 replicas are on a, which is down"),
+        ("ab", "2 replicas are on a, which is down; and 1 more offline node"),
+        ("abc", "replica 0 is on a, which is down; and 2 more offline nodes"),
+    ],
+)
+def test_a_waiting_update_counts_each_offline_node_once(names, why) -> None:
+    fleet = Fleet(names)
+    fleet.start(replicas=3, **DATA)
+    fleet.run(15)
+    for name in names:
+        fleet.power(name, on=False)
+    fleet.update(command=("serve", "2"))
+    fleet.run(5)
+    assert fleet["w"].rollout.why == why
+
+
+@pytest.mark.parametrize(
+    ("offline", "remark", "rest"),
+    [
+        ("a", "; offline nodes keep version 2 until they are back: a", "the others follow"),
+        ("c", "", "the rollback finishes"),
+    ],
+)
+def test_a_failed_update_names_the_offline_nodes_that_still_have_it(offline, remark, rest) -> None:
+    fleet = daemon()
+    fleet.update(command=CRASHES)
+    fleet.run(4)
+    fleet.power(offline, on=False)
+    fleet.run(60)
+    told = ChangeView(name="w", change=Change.UPDATE, workload_id="w", version=2)
+    item = workload_view(fleet.cluster, fleet["w"], ())
+    serves = failure(told, item, change_status(told, item)).fields["serves"]
+    assert serves == f"version 1 is still running{remark}"
+    assert f"{rest} when their nodes are back" in progress(fleet).said
 
 
 def test_a_flapping_node_neither_hides_a_stuck_replica_nor_resets_its_time() -> None:
