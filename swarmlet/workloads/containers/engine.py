@@ -22,7 +22,7 @@ import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
-from swarmlet.model.oci import untagged
+from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.async_calls import CALL_S, request_json
 from swarmlet.workloads.containers.blocking_calls import Calls, handshake
@@ -88,6 +88,7 @@ class Engine:
         self._pulls = asyncio.Semaphore(PULLS)
         self._starts = asyncio.Semaphore(_STARTS)
         self._pull_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._repository_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._threads: ThreadPoolExecutor | None = None
         #: The bytes that have arrived of each image that is being pulled, and those that are known.
         self.progress: dict[str, tuple[int, int]] = {}
@@ -163,6 +164,13 @@ class Engine:
         """Return the lock to hold while moving an image's name: a pull finds its image by that name."""
         return self._pull_locks.setdefault(name, asyncio.Lock())
 
+    def repository_lock(self, name: str) -> asyncio.Lock:
+        """Return the lock to hold while removing tags in the repository of an image.
+
+        During :meth:`pull_anew` the old image lacks its name, so the engine deletes it with its last tag.
+        """
+        return self._repository_locks.setdefault(short_name(untagged(name)), asyncio.Lock())
+
     async def pull(self, name: str, login: str | None = None) -> None:
         """Pull an image from its registry unless another call just did; ``login`` is for the registry.
 
@@ -179,12 +187,15 @@ class Engine:
         With ``keeps_tag`` an image that has this name here keeps it: containers that start again by the name
         get what they had.
         """
-        async with self.name_lock(name), self._pulls:
+        async with self.name_lock(name):
             before = await self.image(name) if keeps_tag and "@" not in name else None
-            try:
-                return await self._pull(name, login)
-            finally:
-                if before is not None:
+            if before is None:
+                async with self._pulls:
+                    return await self._pull(name, login)
+            async with self.repository_lock(name), self._pulls:
+                try:
+                    return await self._pull(name, login)
+                finally:
                     await asyncio.shield(self.tag(before.identity, name))
 
     async def _pull(self, name: str, login: str | None) -> Image:

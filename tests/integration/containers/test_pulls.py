@@ -162,16 +162,42 @@ async def pull_during_a_cleanup(hub: Registry, monkeypatch: pytest.MonkeyPatch) 
     version(hub, "two")
     new = await engine.pull_anew(name, None, keeps_tag=True)  # as a dry run does
     await pulled_images.mark(engine, name, new)
+    cleanup = pulled_images.tidy(engine, name, [digest], digest)
+    assert (await pull_beside(engine, name, cleanup, monkeypatch)).identity == new.identity
+
+
+async def pull_beside(engine: engines.Engine, name: str, cleanup, monkeypatch: pytest.MonkeyPatch):
+    """Pull an image again, and start a cleanup at the moment when its tag means the new image."""
     pull, cleanups = engines.watch_pull, []
 
     async def pull_then_clean_up(*arguments) -> None:
         await pull(*arguments)
-        cleanups.append(asyncio.ensure_future(pulled_images.tidy(engine, name, [digest], digest)))
+        cleanups.append(asyncio.ensure_future(cleanup))
         await asyncio.wait(cleanups, timeout=2)
 
     monkeypatch.setattr(engines, "watch_pull", pull_then_clean_up)
-    assert (await engine.pull_anew(name, None, keeps_tag=True)).identity == new.identity
+    image = await engine.pull_anew(name, None, keeps_tag=True)
     await cleanups[0]
+    return image
+
+
+@pytest.mark.parametrize("cleaned_tag", ["step", "latest"])
+def test_a_cleanup_during_a_pull_keeps_the_image_that_a_rollback_finds_by_its_tag(
+    hub: Registry, monkeypatch: pytest.MonkeyPatch, cleaned_tag: str
+) -> None:
+    async def check() -> None:
+        engine, name = (
+            engines.Engine("auto", Node("cluster", "uid", "pi")),
+            hub.publish("step", "out", "first"),
+        )
+        old = await engine.pull_anew(name, None, keeps_tag=True)
+        await pulled_images.mark(engine, name, old)
+        hub.publish("step", "out", "second")
+        cleanup = pulled_images.tidy(engine, f"{name.rpartition(':')[0]}:{cleaned_tag}", [], "")
+        assert (await pull_beside(engine, name, cleanup, monkeypatch)).identity != old.identity
+        assert (await engine.image(name)).identity == old.identity
+
+    asyncio.run(check())
 
 
 def test_a_new_image_for_another_processor_restarts_nothing_and_keeps_the_way_back(

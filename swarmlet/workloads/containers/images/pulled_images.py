@@ -102,4 +102,5 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
     for short, tag in ours.items():
         if short not in kept:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError):
-                await engine.ask(f"/images/{quote(tag, safe='/:')}", "DELETE")
+                async with engine.repository_lock(name):
+                    await engine.ask(f"/images/{quote(tag, safe='/:')}", "DELETE")
