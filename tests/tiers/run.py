@@ -28,13 +28,17 @@ from tests.tiers.layout import AREAS, CORE, CORE_PATHS, NOT_QUICK, QUICK, QUICK_
 CORES = len(os.sched_getaffinity(0))
 #: What each step of each test did in the last run, and how long it took.
 RESULTS = ROOT / "build/test-results.jsonl"
-#: The files that show how engines differ: in their image stores, and in the life of a container.
+#: The tests that show how engines differ: in their image stores, and in the life of a container.
 ON_OLD_ENGINES = (
     *(
         f"{AREAS['containers']}/test_{name}.py"
         for name in ("docker_workloads", "own_engines", "fetching", "pulls")
     ),
     f"{AREAS['compose']}/test_adopting.py",
+    (
+        f"{AREAS['compose']}/test_home_server.py"
+        "::test_an_image_that_no_registry_has_is_built_and_its_earlier_builds_are_removed"
+    ),
 )
 _PYTEST = (sys.executable, "-m", "pytest", "-q")
 _NO_TESTS = 5
@@ -104,7 +108,7 @@ def batches(paths: Sequence[str], tiers: Sequence[str]) -> list[Batch]:
         Batch("on current engines", files, on_engines, few, new),
         Batch(
             "on the engines of Debian 12",
-            [file for file in files if file in ON_OLD_ENGINES],
+            [test for test in ON_OLD_ENGINES if test.partition("::")[0] in files],
             on_engines,
             few,
             old,

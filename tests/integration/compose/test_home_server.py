@@ -432,16 +432,19 @@ def test_an_image_that_no_registry_has_is_built_and_its_earlier_builds_are_remov
     usual = f'image: "127.0.0.1:1/{app}", command: [sh, -c, "cat /word; {STAY}"]'
     tagged = usual.replace(app, f"{app}:latest")
     folder = project(home, app, f"  gate: {{build: ., {usual}}}\n  twin: {{{tagged}}}")
-    dangling = engine.images(filters={"dangling": True}, quiet=True)
+    Path(folder, "Dockerfile").write_text(f"FROM {image}\nLABEL {app}=1\nCOPY word /word\n")
     try:
+        # The node shares this engine and tags the builds that it runs, so only this one loses its last tag.
+        Path(folder, "word").write_text("never deployed")
+        subprocess.run(["docker", "build", "--quiet", "--tag", f"{app}-gate", folder], check=True)
         for word in ("first", "second"):
-            Path(folder, "Dockerfile").write_text(f"FROM {image}\nCOPY word /word\n")
             Path(folder, "word").write_text(word)
             done = home.stratoswarm("deploy", folder, timeout_s=180)
             assert (done.returncode, "cannot be pulled" in done.stderr) == (0, word == "first"), done.stderr
             says(home, "gate", word)
             says(home, "twin", word)
-        assert engine.images(filters={"dangling": True}, quiet=True) == dangling
+        # Other tests leave untagged images on the same engine.
+        assert engine.images(filters={"dangling": True, "label": app}, quiet=True) == []
     finally:
         home.stratoswarm("rm", app)
         for tag in (f"{app}-gate", f"127.0.0.1:1/{app}"):

@@ -150,7 +150,7 @@ def test_the_volume_of_a_container_stays_the_same(
     try:
         top = Path(client.inspect_volume(f"{app}_data")["Mountpoint"])
         plant(forest, top, first_id=ground.first_id)
-        original, images = described(top), ground.first_id and client.images(quiet=True)
+        original, images = described(top), ground.first_id and set(client.images(quiet=True))
         adopted = world.stratoswarm(
             "deploy", str(tmp_path / "compose.yaml"), "--adopt", DOCKER_HOST=ground.socket
         )
@@ -166,7 +166,7 @@ def test_the_volume_of_a_container_stays_the_same(
         restored = world.stratoswarm("volume", "restore", backup, "--replace")
         assert (restored.returncode, "warning" in restored.stderr, volume()) == (0, False, original)
         if ground.first_id:  # no other test uses this engine
-            assert client.images(quiet=True) == images
+            assert set(client.images(quiet=True)) == images
     finally:
         world.stratoswarm("stop", "--app", app)
         world.stratoswarm("volume", "rm", f"{app}/data", "--yes")
