@@ -12,7 +12,8 @@ from functools import partial
 
 from tests.bench import cluster, installations
 from tests.bench.measure import Figure, Plan, compared, in_turn
-from tests.integration.harness import World, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World
 
 _BAR = 0.8
 _PEER = f"{installations.RELEASE} by pip"

@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from tests.integration.harness import eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import eventually
 
 #: Seconds for one try: a member without a leader does not refuse, it waits.
 _TRY_S = 0.25

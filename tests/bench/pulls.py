@@ -24,7 +24,8 @@ from swarmlet.model.features import names
 from tests.bench import cluster
 from tests.bench.crowd import Crowd, Device
 from tests.bench.measure import Figure, Plan, spread
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 _NODES = 40
 _LAYERS = 3

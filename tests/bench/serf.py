@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.watch import Watch
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 
 PATTERNS = {
     "began": re.compile(rb"Serf agent (starting)"),

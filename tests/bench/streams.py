@@ -20,7 +20,8 @@ from tests.bench import cluster
 from tests.bench.measure import FLOOR, Figure, Plan, spread
 from tests.fakes.ends import Pair, pair
 from tests.fakes.pki import Authority
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 _BYTES = 100_000_000
 _FILE_BAR = 1.0

@@ -16,7 +16,7 @@ from swarmlet import _native
 from swarmlet.agent.app import run_agent
 from swarmlet.config.node_settings import Config
 from swarmlet.join.steps import READY, Silent
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 
 
 class _Watch(Silent):

@@ -26,9 +26,10 @@ from swarmlet.model.workload_requests import SubmitRequest
 from tests.bench import cluster
 from tests.bench.crowd import Crowd
 from tests.budgets.counter import Counter, Counts, least
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import eventually
 from tests.integration import released
-from tests.integration.harness import Running, World, free_port
+from tests.integration.harness import Running, World
 
 pytestmark = [
     pytest.mark.skipif(shutil.which("strace") is None, reason="strace is not installed"),

@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.image import rootfs
 from tests.image.boxes import NATIVE, READY, Box, Fleet, absent, fleet
-from tests.integration.harness import ORPHANS, children, eventually, free_port
+from tests.integration.harness import ORPHANS, children, eventually
 
 pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(120)]
 

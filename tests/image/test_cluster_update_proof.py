@@ -21,11 +21,12 @@ from swarmlet.coordinator.store.schema import VERSION as FORM
 from swarmlet.errors import SwarmletError
 from swarmlet.model.requests import SecretRequest
 from swarmlet.model.responses import View
+from tests.fakes.ports import free_port
 from tests.fakes.releases import Signer
 from tests.fakes.waiting import eventually
 from tests.image import programs
 from tests.image.programs import FAULTS, PROCESSOR
-from tests.integration.harness import Programs, World, free_port
+from tests.integration.harness import Programs, World
 from tests.integration.hostile import seen_off
 from tests.integration.three import NAMES, Three
 

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from swarmlet import __version__
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import eventually
 from tests.image import programs, rootfs
 from tests.image.boxes import Box
 from tests.image.updating import BACK_S, Updating, updating
-from tests.integration.harness import free_port
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(600)]
 

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.image.boxes import NATIVE, absent, fleet
 from tests.integration.deploy.test_cut_files import cutting
-from tests.integration.harness import eventually, free_port
+from tests.integration.harness import eventually
 from tests.integration.python.test_python import SCRIPT, make_wheel
 
 pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(300)]

@@ -17,9 +17,10 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.images import built_image, shell_image
+from tests.fakes.ports import free_port
 from tests.image import rootfs
 from tests.image.boxes import METRICS, NATIVE, READY, Fleet, absent, fleet
-from tests.integration.harness import eventually, free_port
+from tests.integration.harness import eventually
 
 pytestmark = [pytest.mark.docker, pytest.mark.engine, pytest.mark.image, pytest.mark.timeout(120)]
 

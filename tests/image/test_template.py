@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.image import rootfs
 from tests.image.boxes import READY, absent, fleet
 from tests.integration.deploy.test_templates import PASSWORD, SENSOR, Broker, deploy
-from tests.integration.harness import free_port
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(rootfs.PATIENCE_S)]
 

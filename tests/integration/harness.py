@@ -6,7 +6,6 @@ import contextlib
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from swarmlet.workloads.persistence.shared_output import Surviving
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import DEADLINE_S, eventually
 from tests.integration.asking import ask
 from tests.integration.namespaces import Host
@@ -246,10 +246,3 @@ def children(pid: int) -> list[str]:
             if parent == str(pid) and not before.endswith("(swarmlet-guard"):
                 states.append(state)
     return states
-
-
-def free_port() -> int:
-    """Return a TCP port of loopback that was free a moment ago."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

@@ -18,7 +18,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from swarmlet.cli.server.up_record import Record
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import Running, World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network
 

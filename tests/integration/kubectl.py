@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests.integration.harness import World, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World
 from tests.integration.namespaces import Host
 
 #: For ``parametrize``: the variables that name kubectl 1.20 and the newest.

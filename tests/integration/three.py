@@ -8,9 +8,10 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import DEADLINE_S
 from tests.integration.asking import ask
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.integration.harness import Running, World, eventually
 from tests.integration.namespaces import Host
 from tests.integration.released import at_another_time
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import functools
 import os
 import shlex
-import socket
 import subprocess
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple, Self
 
+from tests.fakes.ports import free_port
 from tests.machines import roots
 
 #: Where a machine finds those ports of this host's loopback that it ``reaches``. It reaches nothing else.
@@ -122,8 +122,7 @@ class Machine:
 
     def boot(self) -> None:
         """Turn the machine on, and wait until root can log in."""
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self._port = free.getsockname()[1]
+        self._port = free_port()
         network = f"user,model=virtio,restrict=on,hostfwd=tcp:127.0.0.1:{self._port}-:22" + "".join(
             f",guestfwd=tcp:{HOST}:{port}-cmd:busybox nc 127.0.0.1 {port}" for port in self._reaches
         )

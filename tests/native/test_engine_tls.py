@@ -13,6 +13,7 @@ import pytest
 from swarmlet import _native
 from tests.fakes.ends import end, pair
 from tests.fakes.pki import CLIENT, DAY, HOUR, SERVER, Authority, Leaf, now, now_ms
+from tests.fakes.ports import free_port
 from tests.fakes.strangers import answers, dial, says, stranger, tls_client, tls_server
 from tests.fakes.waiting import eventually
 
@@ -320,8 +321,7 @@ def test_a_web_server_is_no_impostor(authority: Authority, tmp_path: Path) -> No
 
 
 def test_what_cannot_be_reached_says_why(authority: Authority) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as gone:
-        address = f"127.0.0.1:{gone.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port()}"
     assert closed_by(address, authority.client_tls()) == ("connection-refused", "nothing listens there")
     # Nothing can be sent from an address that is not this machine's.
     with end() as client:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 from tests.integration.home import Home, socket_on
 
 

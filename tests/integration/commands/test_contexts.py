@@ -16,7 +16,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.tokens.access import invitation_text, read_invitation
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import Running, World, eventually
 from tests.integration.joining.test_secrets import files
 
 ECHO = """

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import World, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World
 
 
 @pytest.mark.parametrize("system", ["darwin", "windows"])

@@ -17,7 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import BIN, Running, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, Running, World, eventually
 from tests.integration.hostile import no_traceback, refused
 from tests.integration.namespaces import Host, Network
 

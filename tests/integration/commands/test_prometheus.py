@@ -15,7 +15,8 @@ import pytest
 import yaml
 
 from swarmlet.report.metrics import GAUGES
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 FILES = Path(__file__).parents[3] / "deploy" / "prometheus"
 #: What a board's variables stand for here.

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.cli.server.up_record import ProcessRecord, Record
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 pytestmark = pytest.mark.timeout(120)
 

@@ -17,9 +17,10 @@ import docker
 import pytest
 
 from tests.fakes.images import build_program, remove_image, shell_tar
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import MANY_CONTAINERS_S
 from tests.integration import own_engines as own
-from tests.integration.harness import TODAY, World, eventually, free_port
+from tests.integration.harness import TODAY, World, eventually
 from tests.integration.hostile import as_stranger
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(300)]

@@ -11,7 +11,8 @@ import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_NODE
 from tests.fakes.images import shell_image
-from tests.integration.harness import eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import eventually
 from tests.integration.home import Home
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]

@@ -16,7 +16,8 @@ from pathlib import Path
 import docker
 import pytest
 
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import Running, World, eventually
 
 pytestmark = [
     pytest.mark.docker,

@@ -10,8 +10,9 @@ import pytest
 
 from swarmlet.workloads.containers import identity
 from tests.fakes.images import no_containers_left, shell_image
+from tests.fakes.ports import free_port
 from tests.integration import own_engines as own
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 from tests.integration.two_engines import inside, two_engines
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(240)]

@@ -22,7 +22,8 @@ import docker.errors
 import pytest
 
 from tests.fakes.images import built_image
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 from tests.integration.registries import registry
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]

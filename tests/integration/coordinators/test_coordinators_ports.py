@@ -14,8 +14,9 @@ from swarmlet.coordinator.peers.port_relay import shares_ports
 from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.spec import Port
+from tests.fakes.ports import free_port
 from tests.fakes.records import workload
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network
 from tests.integration.network.test_publish import SERVER, fetch

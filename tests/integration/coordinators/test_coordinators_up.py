@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import eventually
 from tests.integration.three import three
 
 pytestmark = pytest.mark.timeout(300)

@@ -16,7 +16,8 @@ import pytest
 from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.errors import Exit
 from swarmlet.identity.store import Vault
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, World, eventually
 from tests.integration.hostile import Watch, overlaps, seen_off
 from tests.integration.three import three
 

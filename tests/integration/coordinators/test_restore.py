@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.integration.clocks import Clocks
-from tests.integration.harness import BIN, eventually, free_port
+from tests.integration.harness import BIN, eventually
 from tests.integration.hostile import refused, seen_off, small_disk
 from tests.integration.namespaces import Host, Network
 from tests.integration.released import FAKETIME

@@ -13,8 +13,9 @@ pytest.importorskip("playwright", reason="playwright is not installed")
 
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from tests.fakes.ports import free_port
 from tests.integration.browser import CHROMIUM, Dashboard, Editor, Site, Tab, button, chromium
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 
 pytestmark = [pytest.mark.timeout(180), pytest.mark.skipif(CHROMIUM is None, reason="there is no Chromium")]
 expect.set_options(timeout=30_000)

@@ -20,10 +20,11 @@ pytest.importorskip("playwright", reason="playwright is not installed")
 
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from tests.fakes.ports import free_port
 from tests.fakes.receivers import receiver
 from tests.integration.browser import CHROMIUM, Dashboard, Editor, Site, Tab, button, chromium
 from tests.integration.commands.test_contexts import Person
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.integration.harness import BIN, World, eventually
 
 pytestmark = [
     pytest.mark.timeout(150),

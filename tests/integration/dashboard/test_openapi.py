@@ -8,8 +8,9 @@ import subprocess
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import eventually
-from tests.integration.harness import World, free_port
+from tests.integration.harness import World
 from tests.readme import ROOT
 
 #: A node that is away is no fault. Left out: answers that never end, a restart, and the loss of the

@@ -18,8 +18,9 @@ import docker
 import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_NODE
+from tests.fakes.ports import free_port
 from tests.integration.compose.test_real_programs import READY_S, RECIPE, images  # noqa: F401 - a fixture
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.integration.harness import Running, World, eventually
 from tests.integration.hostile import seen_off
 
 pytestmark = [

@@ -18,8 +18,9 @@ import docker
 import pytest
 
 from tests.fakes.images import remove_image, shell_tar
+from tests.fakes.ports import free_port
 from tests.integration import own_engines as own
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 
 pytestmark = pytest.mark.timeout(240)

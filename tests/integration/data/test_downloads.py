@@ -14,8 +14,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.integration.commands.test_contexts import logged_in
-from tests.integration.harness import Running, World, eventually, free_port
+from tests.integration.harness import Running, World, eventually
 
 pytestmark = pytest.mark.timeout(240)
 

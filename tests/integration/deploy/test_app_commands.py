@@ -7,9 +7,10 @@ from functools import partial
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.integration.data.test_backups import cluster, says
 from tests.integration.data.test_recovery import deploy, service
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 
 pytestmark = pytest.mark.timeout(240)
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import small_disk
 
 pytestmark = pytest.mark.timeout(300)

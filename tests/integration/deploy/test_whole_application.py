@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 
-from tests.integration.harness import eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import eventually
 from tests.integration.home import Home
 
 NIGHT = """

@@ -16,8 +16,9 @@ from pathlib import Path
 import pytest
 
 from swarmlet.coordinator.host.listeners import Flood
+from tests.fakes.ports import free_port
 from tests.fakes.strangers import dial, tls_client
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.integration.harness import BIN, World, eventually
 from tests.integration.hostile import Hush
 
 

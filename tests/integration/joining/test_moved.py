@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.integration.harness import World, eventually
 from tests.integration.home import Home
 from tests.integration.hostile import seen_off
@@ -56,7 +57,7 @@ def test_a_cluster_that_starts_at_another_address_and_port_has_its_members_back(
     world.wait_state("pi", "ready")
     world.stratoswarm_ok("run", "--name", "steady", "--", "sh", "-c", "echo $$; exec sleep 600")
     pid = world.pid_of("steady")
-    world.move(world.port + 1)
+    world.move(free_port())
     world.wait_state("pi", "ready", FOUND_S)
     assert "found the cluster at another address" in device.output
     assert world.pid_of("steady") == pid, "its work went on"

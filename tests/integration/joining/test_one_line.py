@@ -20,10 +20,11 @@ import pytest
 import yaml
 
 from swarmlet.coordinator.downloads.server import MOST_CONNECTIONS
+from tests.fakes.ports import free_port
 from tests.fakes.releases import Signer
 from tests.fakes.strangers import dial, tls_client
 from tests.fakes.waiting import eventually
-from tests.integration.harness import World, free_port
+from tests.integration.harness import World
 from tests.readme import example, shows
 
 pytestmark = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")

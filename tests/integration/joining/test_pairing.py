@@ -17,8 +17,9 @@ from swarmlet.link import messages as m
 from swarmlet.link.engine import Link
 from swarmlet.model.pairing import commitment, read_code
 from tests.fakes.pki import Authority
+from tests.fakes.ports import free_port
 from tests.fakes.scripted import Scripted
-from tests.integration.harness import BIN, Running, World, eventually, free_port
+from tests.integration.harness import BIN, Running, World, eventually
 from tests.integration.hostile import no_traceback, refused
 
 pytestmark = pytest.mark.timeout(150)

@@ -14,7 +14,8 @@ from swarmlet import __version__
 from swarmlet.boot import python_agent
 from swarmlet.coordinator.updating.agents import newest_agents
 from swarmlet.system.installation import processor
-from tests.integration.harness import World, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World
 from tests.readme import ROOT
 
 pytestmark = pytest.mark.timeout(180)

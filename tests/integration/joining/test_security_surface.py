@@ -19,7 +19,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from swarmlet.coordinator.api.routes import ROUTES
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, World, eventually
 from tests.integration.hostile import as_stranger, no_traceback, refused, seen_off
 from tests.integration.namespaces import Host, Network
 

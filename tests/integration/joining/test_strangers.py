@@ -13,8 +13,9 @@ from swarmlet import _native
 from swarmlet.link import messages as m
 from swarmlet.link.engine import ConnectionClosedError, Link
 from swarmlet.tokens.claims import Claims
+from tests.fakes.ports import free_port
 from tests.fakes.records import profile
-from tests.integration.harness import World, free_port
+from tests.integration.harness import World
 
 pytestmark = pytest.mark.timeout(180)
 TRIES = 2000

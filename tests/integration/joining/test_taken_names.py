@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 from tests.integration.joining.test_pairing import Town, ended, town  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.timeout(120)

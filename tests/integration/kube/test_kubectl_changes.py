@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.fakes.ports import free_port
 from tests.fakes.waiting import eventually
-from tests.integration.harness import free_port
 from tests.integration.kubectl import VERSIONS, KubeCluster, Kubectl, kube_cluster
 
 APPLY = ("apply", "-f", "-")

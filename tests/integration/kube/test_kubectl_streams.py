@@ -15,7 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import eventually
 from tests.integration.kubectl import VERSIONS, KubeCluster, Kubectl, kube_cluster, program
 
 pytestmark = pytest.mark.timeout(240)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 from tests.integration.kubectl import VERSIONS, Kubectl, kube_cluster
 
 pytestmark = [

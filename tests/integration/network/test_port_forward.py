@@ -13,7 +13,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 SERVER = """
 import http.server, os

@@ -16,7 +16,8 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.images import built_image, shell_image
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 SERVER = """
 import http.server, os, signal, sys, threading

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-import socket
 import subprocess
 import sys
 import time
@@ -19,9 +18,10 @@ import pytest
 
 from swarmlet import __version__
 from tests.fakes import https_proxy
+from tests.fakes.ports import free_port
 from tests.fakes.releases import Signer
 from tests.image import programs
-from tests.integration.harness import eventually, free_port
+from tests.integration.harness import eventually
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
 from tests.machines.roots import USER
@@ -46,8 +46,7 @@ class Cluster:
     """A coordinator on this host, which hands out the agent."""
 
     def __init__(self, directory: Path, agents: Path) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         self._variables = {"STRATOSWARM_DATA_DIR": str(directory), "STRATOSWARM_AGENTS_DIR": str(agents)}
         address = ("--bind", "127.0.0.1", "--port", str(self.port), "--advertise", f"{HOST}:{self.port}")
         self.ask("up", "-d", "--no-node", "--announce", "false", *address)

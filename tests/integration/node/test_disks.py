@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, World, eventually
 from tests.integration.hostile import (
     STRANGER,
     as_stranger,

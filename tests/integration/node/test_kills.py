@@ -17,7 +17,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.harness import BIN, Running, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, Running, World, eventually
 from tests.integration.hostile import Watch, no_traceback, overlaps
 
 #: a and b are cut again and again, c once and for long, d never: most of them away is the network (N6).

@@ -18,7 +18,8 @@ from typing import Any
 
 import pytest
 
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 
 #: Bytes a second each way: 1 Mbit/s.
 RATE = 125_000

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.harness import BIN, World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import BIN, World, eventually
 from tests.integration.hostile import no_traceback
 
 

@@ -12,7 +12,8 @@ import pytest
 
 from swarmlet.client import Code, Swarm, SwarmletError
 from tests.fakes.images import built_image
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
 from tests.integration.python.test_library import programs

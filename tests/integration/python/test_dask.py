@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.client.environment import installed
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
 from tests.integration.python.test_like_here import WITH_A_PACKAGE, write

@@ -18,8 +18,9 @@ import pytest
 
 from swarmlet import client
 from swarmlet.client import Code, NotFoundError, Swarm, SwarmletError, UsageError, WorkError
+from tests.fakes.ports import free_port
 from tests.integration.commands.test_contexts import Person
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
 from tests.integration.python.test_python import make_wheel

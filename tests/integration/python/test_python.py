@@ -15,8 +15,9 @@ import pytest
 from swarmlet.client.deploy import pip
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.system import interpreter
+from tests.fakes.ports import free_port
 from tests.integration.deploy.test_cut_files import cutting
-from tests.integration.harness import World, eventually, free_port
+from tests.integration.harness import World, eventually
 from tests.integration.interpreters import use_open_python
 
 pytestmark = pytest.mark.timeout(180)

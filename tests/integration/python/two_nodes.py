@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from swarmlet.client import Swarm
-from tests.integration.harness import World, eventually, free_port
+from tests.fakes.ports import free_port
+from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.interpreters import use_open_python
 

@@ -24,6 +24,7 @@ from swarmlet.identity.store import Vault
 from swarmlet.link import messages as m
 from swarmlet.workloads.supervisor import Supervisor
 from tests.fakes.pki import HOUR, Authority
+from tests.fakes.ports import free_port
 from tests.fakes.progress import Recorder
 from tests.fakes.scripted import Scripted
 
@@ -253,9 +254,7 @@ def test_what_is_no_coordinator_is_called_that(tmp_path, greeting):
 
 def test_a_dead_first_address_costs_nothing_but_a_note(tmp_path):
     async def work(coordinator):
-        with socket.socket() as one:
-            one.bind(("127.0.0.1", 0))
-            dead = f"127.0.0.1:{one.getsockname()[1]}"
+        dead = f"127.0.0.1:{free_port()}"
         steps = Recorder()
         code = await run_agent(
             make_config(tmp_path, cluster=dead),

@@ -24,6 +24,7 @@ from swarmlet.model.spec import Mode, Port, PortProtocol
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.unserved_ports import reached_at
 from swarmlet.model.workload import Kind, RestartPolicy
+from tests.fakes.ports import free_port
 from tests.fakes.records import CLUSTER, assignment, node, spec, workload
 
 SAME = {"port": 8000, "ports": (Port(port=8000, publish=8000),)}
@@ -72,8 +73,7 @@ def test_a_program_that_only_the_coordinators_machine_could_run_needs_another_po
 
 @pytest.mark.parametrize("state", [AssignmentState.RUNNING, AssignmentState.SUCCEEDED])
 def test_a_workload_that_has_ended_gives_its_port_away(state: AssignmentState) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        number = free.getsockname()[1]
+    number = free_port()
     old, new = (
         workload(
             name,
@@ -104,8 +104,7 @@ def test_a_workload_that_has_ended_gives_its_port_away(state: AssignmentState) -
 
 
 async def test_a_refused_visitor_is_forgotten_once_the_workload_listens() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        number = free.getsockname()[1]
+    number = free_port()
     web, cluster = workload("web", ports=(Port(port=80, publish=number),)), ClusterState(CLUSTER)
     cluster.load([HERE], [web], [assignment("web", node_uid=HERE.node_uid, state=AssignmentState.RUNNING)])
     async with asyncio.TaskGroup() as tasks:

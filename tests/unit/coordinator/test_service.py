@@ -32,6 +32,7 @@ from swarmlet.model.features import SETTLES
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
 from tests.fakes.joiner import WAIT_S, Admin, Joiner, expect
+from tests.fakes.ports import free_port
 from tests.fakes.records import profile
 
 ANY = ListenOptions("127.0.0.1", 0, False, None, ())  # noqa: FBT003 - a named tuple of five
@@ -386,9 +387,7 @@ async def _write(connection, total: int) -> int:
 
 
 async def test_a_second_port_serves_the_same(tmp_path: Path) -> None:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        second = probe.getsockname()[1]
+    second = free_port()
     async with cluster(tmp_path, options=ANY._replace(second=second)) as one:
         assert one.overview["endpoints"][1] == f"127.0.0.1:{second}"
         device = Joiner(one.link, f"127.0.0.1:{second}")

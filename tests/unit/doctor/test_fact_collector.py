@@ -16,6 +16,7 @@ from swarmlet.doctor import fact_collector
 from swarmlet.hardware import gather
 from swarmlet.hardware.reader import Reader
 from swarmlet.model.profile import Enforcement
+from tests.fakes.ports import free_port
 
 
 def doctor(*words: str, **environ: str) -> tuple[int, dict[str, dict[str, str]], str]:
@@ -31,7 +32,7 @@ def doctor(*words: str, **environ: str) -> tuple[int, dict[str, dict[str, str]],
 
 
 def test_a_device_without_anything_is_looked_at(tmp_path: Path) -> None:
-    code, found, said = doctor(SWARM_DATA_DIR=str(tmp_path / "none"), SWARM_API_PORT=str(_free_port()))
+    code, found, said = doctor(SWARM_DATA_DIR=str(tmp_path / "none"), SWARM_API_PORT=str(free_port()))
     assert code == 0, found
     assert found["cluster"]["state"] == "unknown"
     # Where the tests themselves run in a container, their temporary directory is on no volume.
@@ -87,7 +88,7 @@ def test_what_a_running_agent_enforces_counts_and_not_what_this_terminal_could()
 def test_a_read_only_data_directory_is_found(tmp_path: Path) -> None:
     script = (
         f"mount -t tmpfs -o ro none {tmp_path} && exec {sys.executable} -m swarmlet.cli.node doctor -o json"
-        f" --data-dir {tmp_path} --api-port {_free_port()}"
+        f" --data-dir {tmp_path} --api-port {free_port()}"
     )
     done = subprocess.run(
         ["unshare", "--mount", "sh", "-c", script], capture_output=True, text=True, timeout=50, check=False
@@ -95,9 +96,3 @@ def test_a_read_only_data_directory_is_found(tmp_path: Path) -> None:
     [found] = [one for one in json.loads(done.stdout)["findings"] if one["check"] == "data directory"]
     assert (done.returncode, found["state"]) == (8, "failed")
     assert "read-only" in found["found"]
-
-
-def _free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])

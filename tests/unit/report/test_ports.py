@@ -12,6 +12,7 @@ import pytest
 from swarmlet.errors import LocalError
 from swarmlet.report.ports import bind_loopback
 from swarmlet.system.port_holders import holder_of
+from tests.fakes.ports import free_port
 
 
 @pytest.fixture
@@ -48,10 +49,7 @@ def test_a_taken_port_somebody_insists_on_is_an_error_that_names_the_holder(take
 
 
 def test_nobody_holds_a_free_port():
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        free = one.getsockname()[1]
-    assert holder_of(free) == ""
+    assert holder_of(free_port()) == ""
 
 
 def test_no_descriptor_is_left_behind(taken):

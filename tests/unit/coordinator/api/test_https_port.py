@@ -7,7 +7,6 @@ import base64
 import contextlib
 import json
 import os
-import socket
 import ssl
 import time
 
@@ -32,6 +31,7 @@ from swarmlet.model.people import Granted, PrincipalKind, Proof
 from swarmlet.tokens.access import digest_of, id_of, token_text
 from tests.fakes.coordinator import inside
 from tests.fakes.mesh import QuietMesh
+from tests.fakes.ports import free_port
 from tests.unit.coordinator.api.test_api import INSIDE, NEEDED, WORK, Nodes, named, services_of
 
 
@@ -86,9 +86,7 @@ HERE = Proxies(("127.0.0.1/32",))
 async def outside(
     tmp_path, flood: Flood | None = None, proxies: Proxies = NO_PROXIES, *, planning: bool = False
 ):
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    port = free_port()
     async with inside(tmp_path, planning=planning) as parts:
         nodes = Nodes()
         services = services_of(parts, nodes, QuietMesh())

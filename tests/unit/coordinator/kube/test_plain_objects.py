@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from swarmlet.model.network_spec import CLUSTER_IPS
-from tests.integration.harness import free_port
+from tests.fakes.ports import free_port
 from tests.unit.coordinator.kube.writes.test_handlers import (
     _no_pause,  # noqa: F401 - a fixture
     kube_api,

@@ -25,8 +25,8 @@ from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec
+from tests.fakes.ports import free_port
 from tests.fakes.records import profile
-from tests.integration.harness import free_port
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 
 TYPES = {dict: "application/strategic-merge-patch+json", list: "application/json-patch+json"}
