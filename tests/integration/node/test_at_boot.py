@@ -437,6 +437,9 @@ def test_a_unit_takes_updates_through_a_power_cut_and_goes_back_from_a_broken_on
             f"readlink /proc/$(systemctl show -P MainPID swarmlet)/exe | grep programs/{version}/", 600
         )
         device.until(CONNECTED)
+        # The coordinator refuses another update until it has seen the outcome of this one.
+        status = ("nodes", "update", "--status", "-o", "json")
+        eventually(lambda: json.loads(cluster.ask(*status))["state"] != "running", "the update ending", 120)
 
     with ExitStack() as stack:
         stack.callback(cluster.ask, "down")
