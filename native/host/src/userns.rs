@@ -9,16 +9,16 @@
 #![allow(unsafe_code)]
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::thread;
 
 use crate::registry;
 use crate::sys;
 
-/// A program that every system has, and that waits for its input.
+/// A program that every system has, and that waits for its input and repeats it.
 const WAITS: &str = "/bin/cat";
 
 /// A mapping of users: first number inside, first outside, and how many. It maps all but 0.
@@ -68,7 +68,7 @@ fn make() -> io::Result<OwnedFd> {
     sys::keep_ended_children();
     let mut command = Command::new(WAITS);
     command.env_clear().stdin(Stdio::piped());
-    command.stdout(Stdio::null()).stderr(Stdio::null());
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
     // SAFETY: one call into the kernel with a number.
     unsafe {
         command.pre_exec(|| match libc::unshare(libc::CLONE_NEWUSER) {
@@ -92,11 +92,22 @@ fn make() -> io::Result<OwnedFd> {
         ],
     };
     let tell = |(file, text): &(&str, String)| fs::write(format!("{about}/{file}"), text);
-    let told = files.iter().try_for_each(tell);
+    let told = wait_until_running(&mut child).and_then(|()| files.iter().try_for_each(tell));
     let made = told.and_then(|()| File::open(format!("{about}/ns/user")));
     let _ = child.kill();
     let _ = child.wait();
     sys::out_of_the_way(made?.into())
+}
+
+/// Waits until `child`, which runs [`WAITS`], has repeated a line.
+///
+/// `spawn` can return while the kernel is still starting the program, when its files in `/proc` are not writable yet.
+fn wait_until_running(child: &mut Child) -> io::Result<()> {
+    let (Some(input), Some(output)) = (&mut child.stdin, &mut child.stdout) else {
+        return Err(io::ErrorKind::BrokenPipe.into());
+    };
+    input.write_all(b"\n")?;
+    output.read_exact(&mut [0])
 }
 
 /// Runs `attempt` in a process of its own, because no thread can enter a user namespace.
