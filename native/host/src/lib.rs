@@ -36,6 +36,7 @@ mod pacing;
 mod peers;
 mod places;
 mod points;
+mod probe;
 mod process;
 mod procs;
 mod quorum;

@@ -20,10 +20,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::ptr;
-use std::sync::OnceLock;
+use std::time::Instant;
 
 use crate::landlock;
 use crate::points::{self, Point};
+use crate::probe::Probe;
 use crate::spawn::Request;
 use crate::sys;
 use crate::userns::Right;
@@ -352,16 +353,14 @@ impl Mount {
     }
 }
 
-/// Returns the right to make mounts, which is tested once; `None` where this process cannot have it.
+/// Returns the right to make mounts; `None` while this process cannot have it.
 fn right() -> Option<&'static Right> {
-    static RIGHT: OnceLock<Option<Right>> = OnceLock::new();
+    static RIGHT: Probe<Right> = Probe::new();
     let gives_it = |right: &Right| {
         let trial = Places::with_devices(right, Path::new("/"), None, &[]);
         trial.is_some_and(|trial| right.lets(move || trial.enter(None)))
     };
-    RIGHT
-        .get_or_init(|| Right::candidates().find(gives_it))
-        .as_ref()
+    RIGHT.get(Instant::now(), || Right::candidates().find(gives_it))
 }
 
 /// Returns whether `path` is in one of the places, or holds one.

@@ -16,6 +16,7 @@ mod mark;
 mod pacing;
 mod peers;
 mod places;
+mod probe;
 mod process;
 mod procs;
 mod quorum;
