@@ -1,7 +1,8 @@
-"""A person on macOS or Windows uses a cluster: ``other_system.py SYSTEM INVITATION``, in an empty folder.
+"""A person on macOS or Windows uses a cluster: ``other_system.py SYSTEM INVITATION PORT PORT``.
 
-On Linux, all that the system lacks is taken away first. The cluster has a node for processes. All commands
-run in this one process, which saves the start of each; the last line of the output is a new join token.
+Run it in an empty folder, and give it two free ports. On Linux, all that the system lacks is taken away
+first. The cluster has a node for processes. All commands run in this one process, which saves the start of
+each; the last line of the output is a new join token.
 """
 
 import errno
@@ -94,18 +95,15 @@ def until(attempt):
         time.sleep(0.1)
 
 
-def serving(*words: str) -> int:
-    """Start a command that listens on the port in place of ``{}``, and return that port once it answers."""
+def serve(port: int, *words: str) -> None:
+    """Start a command that listens on ``port``, and wait until it answers."""
     from swarmlet.cli.cluster import main  # noqa: PLC0415 - once the system is another
 
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    threading.Thread(target=main, args=([word.format(port) for word in words],), daemon=True).start()
+    threading.Thread(target=main, args=([*words],), daemon=True).start()
     until(lambda: socket.create_connection(("127.0.0.1", port)).close())
-    return port
 
 
-def work(invitation: str) -> str:
+def work(invitation: str, ui_port: int, forwarded_port: int) -> str:
     from client_use import run, use  # noqa: PLC0415 - as above
 
     from swarmlet.client import Swarm  # noqa: PLC0415
@@ -156,11 +154,11 @@ def work(invitation: str) -> str:
     token = run("cluster", "create-join-token", "--qr").split("swarm_join_")[1].split()[0]
 
     until(lambda: run("exec", "db", "--", "sh", "-c", 'python3 -c "$0" "$SWARM_PORT"', CONNECT))
-    with socket.create_connection(("127.0.0.1", serving("ui", "--no-browser", "--port", "{}"))) as browser:
-        page = f"http://127.0.0.1:{browser.getpeername()[1]}/"
-    assert b"<html" in urllib.request.urlopen(page, timeout=30).read().lower()
+    serve(ui_port, "ui", "--no-browser", "--port", str(ui_port))
+    assert b"<html" in urllib.request.urlopen(f"http://127.0.0.1:{ui_port}/", timeout=30).read().lower()
     own = run("exec", "db", "--", "printenv", "SWARM_PORT").strip().splitlines()[-1]
-    with socket.create_connection(("127.0.0.1", serving("port-forward", "db", f"{{}}:{own}")), 30) as peer:
+    serve(forwarded_port, "port-forward", "db", f"{forwarded_port}:{own}")
+    with socket.create_connection(("127.0.0.1", forwarded_port), 30) as peer:
         peer.sendall(data)
         peer.shutdown(socket.SHUT_WR)
         assert b"".join(iter(lambda: peer.recv(65536), b"")) == data[::-1]
@@ -174,5 +172,5 @@ if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).parents[2] / "wheels"))
     if sys.platform == "linux":
         take_away(sys.argv[1])
-    print(work(sys.argv[2]), flush=True)
+    print(work(sys.argv[2], *map(int, sys.argv[3:])), flush=True)
     os._exit(0)  # two commands still serve

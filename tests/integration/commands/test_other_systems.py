@@ -19,8 +19,9 @@ def test_a_person_on_another_system_uses_a_cluster(world: World, tmp_path: Path,
     world.wait_state("pi", "ready")
     home = tmp_path / "ana"
     home.mkdir()
+    ports = [str(free_port()), str(free_port())]
     done = subprocess.run(
-        [sys.executable, "-P", Path(__file__).parents[1] / "other_system.py", system, invitation],
+        [sys.executable, "-P", Path(__file__).parents[1] / "other_system.py", system, invitation, *ports],
         cwd=home, env={"HOME": str(home), "DOCKER_HOST": f"unix://{home}/no.sock"}, stdin=subprocess.DEVNULL,
         capture_output=True, text=True, check=False,
     )  # fmt: skip
