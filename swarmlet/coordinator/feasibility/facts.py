@@ -333,3 +333,9 @@ def capacity_of(node: NodeRecord) -> Capacity:
     if "cpu_cores" in node.limits:
         cpu = node.limits["cpu_cores"] if cpu is None else min(cpu, node.limits["cpu_cores"])
     return Capacity(cpu, memory_mb, sum(not gpu.lacks for gpu in node.profile.gpus or ()))
+
+
+def without_cordon(facts: NodeFacts) -> NodeFacts:
+    """Return the facts of a node as if it were not cordoned; a node that is draining stays so."""
+    is_cordoned = facts.availability is Availability.CORDONED
+    return facts._replace(availability=Availability.ACTIVE) if is_cordoned else facts

@@ -12,7 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, without_cordon
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded
 from swarmlet.coordinator.feasibility.groups import Group, NodeRef
 from swarmlet.coordinator.feasibility.refusals import Refusals
@@ -21,7 +21,6 @@ from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import Row, worth
 from swarmlet.coordinator.scheduling.spread import Spread
 from swarmlet.model.features import QUEUES
-from swarmlet.model.membership import Availability
 from swarmlet.model.records import AssignmentRecord
 
 #: Why a node gets no more tasks of a batch for now.
@@ -180,9 +179,8 @@ class Candidates:
             return NodeRefusal("state", "the node is not a member of the cluster")
         _, group = member
         usage = self._usage.get(node_uid, group.usage)
-        unmet, facts = self._unmet.get(node_uid), group.facts
-        if past_cordon and facts.availability is Availability.CORDONED:
-            facts = facts._replace(availability=Availability.ACTIVE)
+        unmet = self._unmet.get(node_uid)
+        facts = without_cordon(group.facts) if past_cordon else group.facts
         if facts.interruptible is not False:  # somebody chose this node, or the volumes are there already
             facts = facts._replace(interruptible=False)
         return unmet or barred(self._demand, facts) or crowded(self._demand, facts, usage)

@@ -12,7 +12,7 @@ from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.colocation import AppPlacement
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.scoring import shown
-from swarmlet.coordinator.scheduling.volume_affinity import why_not
+from swarmlet.coordinator.scheduling.volume_affinity import may_return, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import Replicas, is_finishing, is_live
 from swarmlet.model.membership import ONLINE, Availability
@@ -111,7 +111,7 @@ def choose_home(candidates: Candidates, workload: WorkloadRecord, home: NodeReco
     A replica that was stopped for a move may go back to a cordoned node.
     """
     refused = candidates.refused.first(SHOWN)
-    was_moved = any(moved.node_uid == home.node_uid for moved in workload.rollout.moved.values())
+    was_moved = may_return(workload, home)
     refusal = candidates.refusal(home.node_uid, past_cordon=was_moved)
     if pick := candidates.place_on(home.node_uid, past_cordon=was_moved):
         return Choice(pick, refused)

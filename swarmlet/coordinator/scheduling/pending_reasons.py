@@ -12,11 +12,19 @@ from functools import partial
 from typing import NamedTuple
 
 from swarmlet.coordinator.feasibility.absent_agents import at_best
-from swarmlet.coordinator.feasibility.facts import Capacity, Demand, NodeFacts, Usage, demand_of
+from swarmlet.coordinator.feasibility.facts import (
+    Capacity,
+    Demand,
+    NodeFacts,
+    Usage,
+    demand_of,
+    without_cordon,
+)
 from swarmlet.coordinator.feasibility.filters import barred, crowded, unmet, unused_engine_of
 from swarmlet.coordinator.feasibility.groups import Group
 from swarmlet.coordinator.scheduling.colocation import current_seat, members_of, pinned_to, total_of
 from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes
+from swarmlet.coordinator.scheduling.volume_affinity import may_return
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import names_error
@@ -65,11 +73,13 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
             return Prospect(
                 WaitsFor.NODE, step.format(name=home.name) if home.state is NodeState.DOWN else ""
             )
-    demand, waits_for, down = _placement_demand(cluster, shared, workload), WaitsFor.CHANGE, ""
+    demand, past_cordon = _placement_demand(cluster, shared, workload)
+    waits_for, down = WaitsFor.CHANGE, ""
     records = cluster.latest(workload.workload_id).values()
     nodes = filter(None, (cluster.nodes.get(record.node_uid) for record in records))
     away = next((_START.format(name=node.name) for node in nodes if node.state is NodeState.DOWN), "")
-    for facts, groups in cluster.groups.kinds():
+    for reported, groups in cluster.groups.kinds():
+        facts = without_cordon(reported) if past_cordon else reported
         fitting = next(_nodes_meeting(cluster, demand, groups), None) if _would_fit(demand, facts) else None
         if fitting is None:
             continue
@@ -91,21 +101,28 @@ def _needs_node(record: AssignmentRecord | None) -> bool:
     return record is None or not (is_live(record) or record.state in ENDED_ITSELF)
 
 
-def _placement_demand(cluster: ClusterState, shared: SharedVolumes, workload: WorkloadRecord) -> Demand:
-    """Return what the first missing replica needs: the node of its data or app, or one for the whole app."""
+def _placement_demand(
+    cluster: ClusterState, shared: SharedVolumes, workload: WorkloadRecord
+) -> tuple[Demand, bool]:
+    """Return what the first missing replica needs, and whether it may start on a cordoned node.
+
+    It needs the node of its data or app, or one for the whole app.
+    """
     spec, latest = workload.spec, cluster.latest(workload.workload_id)
     numbers = workload.numbers if _may_be_tied(workload) and spec.mode is not Mode.DAEMON else ()
     missing = next((one for one in numbers if _needs_node(latest.get(one))), None)
     if missing is None:
-        return demand_of(spec)
-    node, together = shared.of(workload, missing)
-    members = [*members_of(cluster, spec.app)] if node is None and (spec.together or together) else []
-    if members:
-        seat = current_seat(cluster, spec.app, members)
-        if seat is None:
-            return total_of((member.spec, member.wanted) for member in members)
-        node = seat.node
-    return demand_of(spec if node is None else pinned_to(spec, node))
+        return demand_of(spec), False
+    home, together = shared.of(workload, missing)
+    if home is not None:
+        return demand_of(pinned_to(spec, home)), may_return(workload, home)
+    members = [*members_of(cluster, spec.app)] if spec.together or together else []
+    if not members:
+        return demand_of(spec), False
+    seat = current_seat(cluster, spec.app, members)
+    if seat is None:
+        return total_of((member.spec, member.wanted) for member in members), False
+    return demand_of(spec if seat.node is None else pinned_to(spec, seat.node)), False
 
 
 def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand) -> str:

@@ -53,6 +53,11 @@ def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     return None if not member_uids else cluster.nodes[max(member_uids, key=lambda uid: (last_used[uid], uid))]
 
 
+def may_return(workload: WorkloadRecord, home: NodeRecord) -> bool:
+    """Return whether a move has sent a workload to ``home``, where it may then start despite a cordon."""
+    return any(moved.node_uid == home.node_uid for moved in workload.rollout.moved.values())
+
+
 def stays(workload: WorkloadRecord) -> bool:
     """Return whether volumes tie the replicas of a workload to their nodes.
 

@@ -24,6 +24,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.rollout import Moved
 from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import Order, UpdatePolicy
@@ -155,6 +156,18 @@ def test_a_replica_whose_data_is_on_a_cordoned_node_does_not_wait_for_room() -> 
     made = cluster([host("a"), host("b", **CORDONED)], [row], [lost])
     assert "db" in decide(made).pending
     assert prospect_of(made, made.workloads["db"]) == (WaitsFor.CHANGE, "stratoswarm nodes uncordon b")
+
+
+def test_a_replica_that_moves_back_to_a_full_cordoned_node_waits_for_room() -> None:
+    row = service("db", "", together=UNSET, volumes=DATA, **asking(3000))
+    row = replace(row, rollout=replace(row.rollout, moved={0: Moved("uid-b", 1)}))
+    nodes = [host("a"), host("b", **CORDONED)]
+    full = cluster(nodes, [row, service("other", **asking(7000))], [assignment("other", node_uid="uid-b")])
+    assert "db" in decide(full).pending
+    assert prospect_of(full, full.workloads["db"]) == (WaitsFor.ROOM, "")
+    empty = cluster(nodes, [row])
+    decide(empty)
+    assert places(empty) == {"db": "uid-b"}
 
 
 def test_the_data_of_a_finished_task_does_not_tie_the_next_one() -> None:
