@@ -1,6 +1,6 @@
 //! Remembers the result of a costly test of the machine: a success forever, and a failure for a short time.
 //!
-//! Such a test can fail only because memory, processes or open files ran out at that moment.
+//! A failure may be temporary: the test also fails while memory, processes or open files have run out.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
