@@ -214,10 +214,12 @@ class Application:
 
     def _commands(self) -> Iterator[str]:
         name = to_node_name(next(iter(self._services))) or ""
-        if {"exec", "first"} & {*self._needs} and self._world.stratoswarm(
-            "exec", name, "--", *SHELL, "true"
-        ).returncode:
-            yield "exec"
+        if {"exec", "first"} & {*self._needs}:
+            # Docker lists a container just before its node reports it, and until then exec is refused.
+            comes_true(lambda: self._world.workload(name).get("running"), 30)
+            done = self._world.stratoswarm("exec", name, "--", *SHELL, "true")
+            if done.returncode:
+                yield f"exec in {name}: {done.stderr}"
         if "run" in self._needs:
             words = ("run", "--like", f"{self._app()}/{name}", "--entrypoint", SHELL[0], "--", "echo", "once")
             if "once" not in self._world.stratoswarm(*words).stdout:
