@@ -198,6 +198,15 @@ class World:
 
         return eventually(reached, f"{name} being {state}", deadline_s)
 
+    def wait_disconnected(self, name: str) -> None:
+        """Wait until the coordinator has recorded that a node's agent exited.
+
+        Until then the node is still listed as ready, which a test would mistake for its next agent.
+        """
+        eventually(
+            lambda: (self.node(name) or {}).get("state") in {"suspect", "down"}, f"{name} being disconnected"
+        )
+
     def end(self) -> None:
         """End every process this world started, newest first."""
         for one in reversed(self.running):

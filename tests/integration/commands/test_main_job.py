@@ -98,8 +98,8 @@ def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(clu
     node = cluster.wait_state("pi-1", "ready")
     cluster.stratoswarm_ok("run", "--name", "again", *ON_PI, "--", "sh", "-c", "echo started; sleep 600")
     agent.kill()
+    cluster.wait_disconnected("pi-1")
     cluster.device("pi-1")
-    eventually(lambda: (cluster.node("pi-1") or {}).get("boot_id") is not None, "a node")
     back = cluster.wait_state("pi-1", "ready")
     assert back["node_uid"] == node["node_uid"]
     eventually(lambda: cluster.workload("again").get("running") == 1, "its work running again")
