@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import ipaddress
+import json
 import shutil
 import time
 from collections.abc import Iterator, Sequence
@@ -17,6 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from swarmlet import __version__
 from swarmlet.errors import Exit
+from swarmlet.identity.store import look_at
 from tests.integration.commands.test_contexts import logged_in
 from tests.integration.harness import eventually
 from tests.integration.namespaces import Network
@@ -135,10 +137,18 @@ def test_only_the_node_had_what_was_acknowledged_last(two: Three) -> None:
 def test_a_node_with_an_older_copy_of_its_files_votes_anew_and_another_takes_its_place(two: Three) -> None:
     seat(two)
     pi = next(one for one in two.running if one.log.stem == "pi")
-    assert pi.stop() == 0
     place = two.directory / "pi" / "identity" / "votes" / "place"
+
+    def is_vote_saved() -> bool:
+        vote = look_at(str(two.directory / "pi")).memory.settings.vote
+        return vote is not None and vote.number == json.loads(place.read_bytes())["number"]
+
+    # An agent saves new settings once per heartbeat, and one that restarts earlier becomes a new voter.
+    eventually(is_vote_saved, "the node saving its vote")
+    assert pi.stop() == 0
     copy = two.directory / "copy"
     shutil.copytree(place.parent, copy)
+    two.wait_disconnected("pi")
     pi = two.device("pi")
     two.wait_state("pi", "ready")
     first = two.leader()
