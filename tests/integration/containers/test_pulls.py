@@ -200,6 +200,29 @@ def test_a_cleanup_during_a_pull_keeps_the_image_that_a_rollback_finds_by_its_ta
     asyncio.run(check())
 
 
+def test_a_cleanup_with_no_tag_to_move_does_not_undo_a_build_at_the_same_moment(
+    hub: Registry, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def check() -> None:
+        engine, name = engines.Engine("auto", Node("cluster", "uid", "pi")), version(hub, "one")
+        deployed = await engine.pull_anew(name, None, keeps_tag=True)
+        digest = (await pulled_images.describe(engine, name, deployed)).digests[0]
+        built = await engine.pull_anew(hub.publish("built", "out", "two"), None, keeps_tag=True)
+        inspect = engine.image
+
+        async def inspect_then_build(wanted: str):
+            image = await inspect(wanted)
+            if wanted == name:
+                await engine.tag(built.identity, name)
+            return image
+
+        monkeypatch.setattr(engine, "image", inspect_then_build)
+        await pulled_images.tidy(engine, name, [digest], digest)
+        assert (await inspect(name)).identity == built.identity
+
+    asyncio.run(check())
+
+
 def test_a_new_image_for_another_processor_restarts_nothing_and_keeps_the_way_back(
     world: World, tmp_path: Path, hub: Registry, engine: docker.APIClient
 ) -> None:

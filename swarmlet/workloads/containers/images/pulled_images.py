@@ -97,7 +97,9 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
     if current := images.get(meant):
         async with engine.name_lock(name):
             holder = await engine.image(name)
-            if holder is None or short_name(_tag_of(name, holder)) in {*kept, *ours}:
+            # Setting a tag that is already right could undo a build that finishes at this moment.
+            earlier = {*kept, *ours} - {short_name(_tag_of(name, current))}
+            if holder is None or short_name(_tag_of(name, holder)) in earlier:
                 await engine.tag(current.identity, name)
     for short, tag in ours.items():
         if short not in kept:
