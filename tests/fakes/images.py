@@ -36,10 +36,14 @@ import tarfile
 import uuid
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 
 import docker
 import docker.errors
+
+from tests.fakes.waiting import eventually
 
 SOURCE = r"""
 #define _GNU_SOURCE
@@ -367,6 +371,21 @@ def no_containers_left(label: str) -> Iterator[None]:
     try:
         yield
     finally:
-        for found in client.containers(all=True, filters={"label": label}):
-            client.remove_container(found["Id"], force=True, v=True)
+        remove_containers(client, label)
         client.close()
+
+
+def remove_containers(client: docker.APIClient, label: str) -> None:
+    """Remove every container with ``label``, and wait for those that the engine is already removing."""
+
+    def is_gone(container: str) -> bool:
+        try:
+            client.remove_container(container, force=True, v=True)
+        except docker.errors.APIError as failure:
+            if failure.status_code not in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT}:
+                raise
+            return failure.status_code == HTTPStatus.NOT_FOUND
+        return True
+
+    for found in client.containers(all=True, filters={"label": label}):
+        eventually(partial(is_gone, found["Id"]), f"the removal of the container {found['Id']}")

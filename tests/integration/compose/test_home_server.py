@@ -47,8 +47,6 @@ def home(home: Home, image: str, engine: docker.APIClient) -> Iterator[Home]:
     with no_containers_left(label):
         yield home
         home.stratoswarm("down")
-        for container in engine.containers(all=True, filters={"label": label}):
-            engine.remove_container(container["Id"], force=True)
     for volume in engine.volumes(filters={"label": label})["Volumes"] or ():
         engine.remove_volume(volume["Name"], force=True)
 

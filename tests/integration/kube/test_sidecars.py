@@ -9,7 +9,7 @@ import docker
 import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_HELPER, LABEL_NODE
-from tests.fakes.images import shell_image
+from tests.fakes.images import remove_containers, shell_image
 from tests.fakes.waiting import eventually
 from tests.integration.kubectl import KubeCluster, Kubectl, kube_cluster
 
@@ -48,9 +48,9 @@ def cluster(tmp_path: Path, engine: docker.APIClient) -> Iterator[KubeCluster]:
     with kube_cluster(tmp_path, "pi", allow="docker", SWARM_ALLOW_EXEC="true") as made:
         uid = made.world.wait_state("pi", "ready")["node_uid"]
         yield made
-    own, helpers = ({"label": f"{label}={uid}"} for label in (LABEL_NODE, LABEL_HELPER))
-    for container in engine.containers(all=True, filters=own) + engine.containers(filters=helpers):
-        engine.remove_container(container["Id"], force=True)
+    for label in LABEL_NODE, LABEL_HELPER:
+        remove_containers(engine, f"{label}={uid}")
+    own = {"label": f"{LABEL_NODE}={uid}"}
     for volume in engine.volumes(filters=own)["Volumes"] or ():
         engine.remove_volume(volume["Name"])
     for network in engine.networks(filters=own):
