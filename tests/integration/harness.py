@@ -190,22 +190,17 @@ class World:
         return next((one for one in listed["items"] if one["name"] == name), None) if listed else None
 
     def wait_state(self, name: str, state: str, deadline_s: float = DEADLINE_S) -> dict[str, Any]:
-        """Wait until a node is in a state."""
+        """Wait until a node is in a state.
+
+        A node is still listed as ready just after its agent exits. To restart an agent, wait for "suspect"
+        in between, or the old agent's "ready" can be mistaken for the new one's.
+        """
 
         def reached() -> dict[str, Any] | None:
             node = self.node(name)
             return node if node is not None and node["state"] == state else None
 
         return eventually(reached, f"{name} being {state}", deadline_s)
-
-    def wait_disconnected(self, name: str) -> None:
-        """Wait until the coordinator has recorded that a node's agent exited.
-
-        Until then the node is still listed as ready, which a test would mistake for its next agent.
-        """
-        eventually(
-            lambda: (self.node(name) or {}).get("state") in {"suspect", "down"}, f"{name} being disconnected"
-        )
 
     def end(self) -> None:
         """End every process this world started, newest first."""

@@ -98,7 +98,7 @@ def test_a_killed_agent_comes_back_by_its_identity_and_starts_its_work_again(clu
     node = cluster.wait_state("pi-1", "ready")
     cluster.stratoswarm_ok("run", "--name", "again", *ON_PI, "--", "sh", "-c", "echo started; sleep 600")
     agent.kill()
-    cluster.wait_disconnected("pi-1")
+    cluster.wait_state("pi-1", "suspect")
     cluster.device("pi-1")
     back = cluster.wait_state("pi-1", "ready")
     assert back["node_uid"] == node["node_uid"]

@@ -148,7 +148,7 @@ def test_a_node_with_an_older_copy_of_its_files_votes_anew_and_another_takes_its
     assert pi.stop() == 0
     copy = two.directory / "copy"
     shutil.copytree(place.parent, copy)
-    two.wait_disconnected("pi")
+    two.wait_state("pi", "suspect")
     pi = two.device("pi")
     two.wait_state("pi", "ready")
     first = two.leader()

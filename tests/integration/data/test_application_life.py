@@ -18,6 +18,7 @@ import docker
 import pytest
 
 from swarmlet.workloads.containers.identity import LABEL_NODE
+from tests.fakes.images import remove_containers
 from tests.fakes.ports import free_port
 from tests.integration.compose.test_real_programs import READY_S, RECIPE, images  # noqa: F401 - a fixture
 from tests.integration.harness import Running, World, eventually
@@ -102,8 +103,7 @@ def wipe(world: World, name: str, agent: Running) -> None:
     label = {"label": f"{LABEL_NODE}={world.ask(f'/v1/nodes/{name}')['node_uid']}"}
     agent.kill()
     with contextlib.closing(docker.APIClient(version="auto", timeout=60)) as client:
-        for container in client.containers(all=True, filters=label):
-            client.remove_container(container["Id"], force=True, v=True)
+        remove_containers(client, label["label"])
         for volume in client.volumes(filters=label)["Volumes"] or ():
             client.remove_volume(volume["Name"])
         for network in client.networks(filters=label):

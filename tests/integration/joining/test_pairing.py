@@ -106,7 +106,7 @@ def test_a_device_joins_once_somebody_compared_its_code(town: Town) -> None:
 
     # It is a member like any other: back without a token or a code.
     device.stop()
-    town.wait_disconnected("pi")
+    town.wait_state("pi", "suspect")
     again = town.knock("pi")
     town.wait_state("pi", "ready")
     assert again.output.count("pairing code") == 1  # the log is the same file

@@ -106,7 +106,7 @@ def test_a_member_runs_on_a_disk_too_full_for_what_it_tells(world: World) -> Non
     device = world.device("pi", token=token)
     world.wait_state("pi", "ready")
     assert device.stop() == 0
-    world.wait_disconnected("pi")
+    world.wait_state("pi", "suspect")
     words = f"exec {BIN / 'swarmlet'} run --data-dir {world.directory / 'pi'} 2>/dev/full"
     again = world.start(["bash", "-c", words], "full.log", SWARM_API_PORT=str(free_port()))
     world.wait_state("pi", "ready")

@@ -86,7 +86,7 @@ def test_a_released_version_and_todays_do_all_their_work_together(
     before = world.wait_state("pi", "ready")["certificate_serial"]
     works(world, "steady")
     assert agent.stop() == 0
-    world.wait_disconnected("pi")
+    world.wait_state("pi", "suspect")
     world.device("pi")
     world.wait_state("pi", "ready")
     running = eventually(lambda: assignments(world, "steady"), "the work being started again")
@@ -166,7 +166,7 @@ def test_a_cluster_is_updated_under_running_work_one_side_after_the_other(
     def update_agent() -> None:
         world.of_devices = TODAY
         assert agent.stop() == 0
-        world.wait_disconnected("pi")
+        world.wait_state("pi", "suspect")
         world.device("pi")
         world.wait_state("pi", "ready")
         eventually(lambda: assignments(world, "before"), "the work being started again")
@@ -196,7 +196,7 @@ def test_an_update_is_taken_back_by_the_copy_that_was_made_before_it(
     world.wait_state("pi", "ready")
     assert assignments(world, "before") == ran
     assert agent.stop() == 0
-    world.wait_disconnected("pi")
+    world.wait_state("pi", "suspect")
     agent = world.device("pi")
     world.wait_state("pi", "ready")
     works(world, "after")
