@@ -31,6 +31,12 @@ def button(page: Page, name: str) -> None:
     page.get_by_role("button", name=name, exact=True).click()
 
 
+def save_and_deploy(page: Page) -> None:
+    """Confirm a change and wait until the app's file is saved too; the page shows the change before that."""
+    button(page, "Save and deploy")
+    page.get_by_role("region", name="Confirm the change").wait_for(state="detached")
+
+
 class Editor:
     """The editor for files on a page."""
 

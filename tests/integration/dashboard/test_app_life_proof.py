@@ -19,7 +19,7 @@ pytest.importorskip("playwright", reason="playwright is not installed")
 
 from playwright.sync_api import expect
 
-from tests.integration.browser import Dashboard, Editor, Tab, button, chromium
+from tests.integration.browser import Dashboard, Editor, Tab, button, chromium, save_and_deploy
 from tests.integration.dashboard.test_dashboard_proof import look
 from tests.integration.data.offsite import Estate, estate_in
 from tests.integration.harness import Programs, eventually
@@ -122,7 +122,7 @@ class Life:
         expect(page.get_by_text("Domains are served by")).to_be_visible()
         page.get_by_role("textbox", name="Domain", exact=True).fill("board.local")
         button(page, "Add domain")
-        button(page, "Save and deploy")
+        save_and_deploy(page)
         expect(page.get_by_role("row", name=re.compile("board.local.*served.*valid until"))).to_be_visible()
         self.shows("Family board 1")
         self.visit("buy milk")
@@ -132,8 +132,7 @@ class Life:
         page.get_by_label("How often").select_option("Custom")
         page.get_by_label("Cron schedule").fill(times)
         button(page, "Save schedule")
-        button(page, "Save and deploy")
-        expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
+        save_and_deploy(page)
 
     def update(self, old: str, new: str, stage: str, result: str = "Deployed board") -> None:
         editor = Editor(self._tab.open("apps/board/file"))
@@ -168,10 +167,10 @@ class Life:
             "copy.local"
         )
         button(page, "Add domain")
-        button(page, "Save and deploy")
+        save_and_deploy(page)
         eventually(lambda: "buy milk" in self.visit(name="copy.local"), "the notes of the copy", 90)
         button(self._tab.open("apps/copy/backups"), "Save schedule")
-        button(page, "Save and deploy")
+        save_and_deploy(page)
         expect(page.get_by_text("keeping the last 7 backups")).to_be_visible()
         Editor(self._tab.open("apps/copy/file")).fill(COMPOSE)
         button(page, "Check")

@@ -14,7 +14,16 @@ pytest.importorskip("playwright", reason="playwright is not installed")
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.fakes.ports import free_port
-from tests.integration.browser import CHROMIUM, Dashboard, Editor, Site, Tab, button, chromium
+from tests.integration.browser import (
+    CHROMIUM,
+    Dashboard,
+    Editor,
+    Site,
+    Tab,
+    button,
+    chromium,
+    save_and_deploy,
+)
 from tests.integration.harness import World, eventually
 
 pytestmark = [pytest.mark.timeout(180), pytest.mark.skipif(CHROMIUM is None, reason="there is no Chromium")]
@@ -129,9 +138,8 @@ def test_the_history_marks_the_failure_and_rolls_back_only_what_changed(world: W
 def test_a_new_schedule_does_not_undo_a_rollback(world: World, tab: Tab) -> None:
     page, version = tab.open("apps/diary/backups"), world.workload("web")["version"]
     button(page, "Save schedule")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_text("keeping the last 7 backups")).to_be_visible()
-    expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
     assert world.workload("web")["version"] == version
     expect(tab.open("apps/diary/file").get_by_text("The app may differ from this file")).to_be_visible()
     world.stratoswarm_ok("deploy", str(world.directory / "diary.yaml"))
@@ -141,7 +149,7 @@ def test_backups_are_scheduled_made_downloaded_and_restored(world: World, tab: T
     page = tab.open("apps/diary/backups")
     page.get_by_label("Backups to keep").fill("3")
     button(page, "Save schedule")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_text("keeping the last 3 backups")).to_be_visible()
     expect(page.get_by_text("Copy this change from the File tab")).to_be_visible()
     button(page, "Back up now")
@@ -177,12 +185,12 @@ def test_a_domain_is_written_into_the_file_and_removed_from_it(world: World, tab
     expect(page.get_by_text("Domains are off for this cluster")).to_be_visible()
     page.get_by_role("textbox", name="Domain", exact=True).fill("https://Diary.local/")
     button(page, "Add domain")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_role("region", name="Domains")).to_contain_text("diary.local")
     assert tab.findings() == []
     expect(Editor(tab.open("apps/diary/file")).box).to_contain_text(re.compile("own comment.*diary.local"))
     button(tab.open("apps/diary/domains"), "Remove diary.local")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_text("No domains yet")).to_be_visible()
     assert not world.workload("web")["spec"].get("domains")
 
@@ -194,7 +202,7 @@ def test_check_warns_of_a_draft_that_is_older_than_the_saved_file(tab: Tab) -> N
     page.get_by_role("link", name="Domains", exact=True).click()
     page.get_by_role("textbox", name="Domain", exact=True).fill("draft.local")
     button(page, "Add domain")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_role("region", name="Domains")).to_contain_text("draft.local")
     page.get_by_role("link", name="File", exact=True).click()
     button(page, "Check")
@@ -202,7 +210,7 @@ def test_check_warns_of_a_draft_that_is_older_than_the_saved_file(tab: Tab) -> N
     button(page, "Discard changes")
     expect(editor.box).to_contain_text("draft.local")
     button(tab.open("apps/diary/domains"), "Remove draft.local")
-    button(page, "Save and deploy")
+    save_and_deploy(page)
     expect(page.get_by_text("No domains yet")).to_be_visible()
 
 
@@ -215,9 +223,8 @@ def test_one_domain_changes_at_a_time_while_the_file_has_other_ones(world: World
     page = tab.open("apps/diary/domains")
 
     def save(change: str, *names: str) -> None:
-        expect(confirmation := page.get_by_role("region", name="Confirm the change")).to_contain_text(change)
-        button(page, "Save and deploy")
-        expect(confirmation).to_have_count(0)
+        expect(page.get_by_role("region", name="Confirm the change")).to_contain_text(change)
+        save_and_deploy(page)
         expect(page.get_by_role("region", name="Domains").get_by_role("rowheader")).to_have_text(names)
 
     button(page, "Remove old.local")
