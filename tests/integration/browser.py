@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, ConsoleMessage, Error, Page, StorageState, sync_playwright
+from playwright.sync_api import Browser, ConsoleMessage, Error, Page, StorageState, expect, sync_playwright
 
 from tests.integration import steady_chromium
 from tests.integration.harness import Running, World, eventually
@@ -34,7 +34,7 @@ def button(page: Page, name: str) -> None:
 def save_and_deploy(page: Page) -> None:
     """Confirm a change and wait until the app's file is saved too; the page shows the change before that."""
     button(page, "Save and deploy")
-    page.get_by_role("region", name="Confirm the change").wait_for(state="detached")
+    expect(page.get_by_role("region", name="Confirm the change")).to_have_count(0)
 
 
 class Editor:
