@@ -204,7 +204,7 @@ class Session:
             StreamOpen: lambda message: [ev.OpenStream(message)],
             StreamClose: lambda message: [ev.CloseStream(message.stream)],
             ContentNone: lambda message: [ev.Answered(message)],
-            SecretSent: lambda message: [ev.Answered(message)],
+            SecretSent: self._take_secret,
             MeshGrant: lambda message: [ev.MeshTold(message)],
             MeshBody: lambda message: [ev.MeshTold(message)],
             MeshMeasure: lambda message: [ev.MeshTold(message)],
@@ -343,6 +343,16 @@ class Session:
         wanted = [request for request in event.wants if request not in self._asked]
         self._asked = frozenset(event.wants)
         return [*(ev.Send(Observed(batch)) for batch in batches(fresh)), *map(ev.Send, wanted)]
+
+    def _take_secret(self, sent: SecretSent) -> list[ev.Action]:
+        # Another replica may need the same secret before the next list of requests is made.
+        self._asked = frozenset(
+            request
+            for request in self._asked
+            if not isinstance(request, SecretWant)
+            or (request.name, request.version) != (sent.name, sent.version)
+        )
+        return [ev.Answered(sent)]
 
     def _take_ack(self, ack: ObservedAck) -> list[ev.Action]:
         for assignment_id, epoch, sequence in ack.taken:

@@ -52,6 +52,7 @@ from swarmlet.link.messages import (
     encode,
 )
 from swarmlet.link.pieces import Assembly
+from swarmlet.link.stream_messages import ContentWant
 from swarmlet.model.features import SETTLES
 from swarmlet.model.restores import Restore
 from swarmlet.model.updates import UpdateStatus
@@ -76,7 +77,7 @@ class Peer:
     __slots__ = (
         "asked", "assembly", "busy", "certificate", "conn", "dispatch", "engine", "exporter", "greeting",
         "inbox", "inbox_bytes", "low_data", "low_data_wish", "mesh", "most_connections", "phase", "relay",
-        "seen", "welcomed",
+        "seen", "wanted_file", "welcomed",
     )  # fmt: skip
 
     def __init__(
@@ -100,6 +101,8 @@ class Peer:
         self.greeting: Greeting | None = None
         self.dispatch = Dispatch()
         self.relay: Relay | None = None
+        #: The node's latest request for a file.
+        self.wanted_file: ContentWant | None = None
         #: When the node last requested another certificate, in seconds on the boot clock.
         self.asked: float | None = None
         #: The request that started its gossip, and the received part of an anti-entropy body.

@@ -71,6 +71,11 @@ _KNOWN_BY: Mapping[type[AnyTarget], str] = {
     BackupFileTarget: BACKUP_FILES,
 }  # fmt: skip
 
+#: Seconds between two tries to send a file over a busy connection.
+RETRY_S = 1.0
+#: The errors with which a node says that it no longer waits for a file.
+_FINAL_REFUSALS = frozenset({Code.CONTENT_MISSING, Code.DISK_FULL, Code.DATA_DIR_UNWRITABLE})
+
 Spawn = Callable[[Coroutine[Any, Any, None]], object]
 
 
@@ -169,30 +174,45 @@ class Streams:
             peer.relay.carried(event)
 
     async def _on_content_want(self, peer: Peer, want: ContentWant) -> None:
+        peer.wanted_file = want
         self._spawn(self._send_file(peer, want))
 
     async def _send_file(self, peer: Peer, want: ContentWant) -> None:
-        """Send a node a requested file; after an interruption the node requests the rest."""
-        # A repeated request from the start means damage, on this disk or on the way.
-        if want.attempt and not want.offset and not await asyncio.to_thread(self._is_intact, want.digest):
-            peer.send(
-                ContentNone(want.digest[:64], "the file on the coordinator's disk is damaged or was removed")
-            )
-            return
+        """Send a node a requested file; after an interruption the node requests the rest.
+
+        A node does not repeat an unanswered request, so this keeps trying while the connection is busy.
+        """
+        # A repeated request from the start may mean damage, on this disk or on the way.
+        is_suspect = want.attempt and not want.offset
+        is_damaged = bool(is_suspect) and not await asyncio.to_thread(self._is_intact, want.digest)
+        while not await self._answer(peer, want, is_damaged=is_damaged):
+            await asyncio.sleep(RETRY_S)
+            if peer.wanted_file is not want or self._peers.get(peer.node_uid) is not peer:
+                return
+
+    async def _answer(self, peer: Peer, want: ContentWant, *, is_damaged: bool) -> bool:
+        """Send a file, or the reason why there is none; return false if the node still waits for either."""
+        if is_damaged:
+            why = "the file on the coordinator's disk is damaged or was removed"
+            return peer.send(ContentNone(want.digest[:64], why))
         try:
             file = self._content.open(want.digest, want.offset)
         except FileNotFoundError:
-            peer.send(ContentNone(want.digest[:64], "the file was never uploaded, or was removed"))
-            return
+            return peer.send(ContentNone(want.digest[:64], "the file was never uploaded, or was removed"))
+        has_begun = False
         try:
             async with self.open_stream(
                 peer.node_uid, ContentTarget(want.digest, want.offset)
             ) as node_stream:
+                has_begun = True
                 await node_stream.carry(file, None)
         except SwarmletError as failure:
+            if not has_begun and failure.code not in _FINAL_REFUSALS:
+                return False
             logger.info("a file did not reach a node", extra={"node": peer.node_uid, "why": str(failure)})
         finally:
             os.close(file)
+        return True
 
     def _is_intact(self, digest: str) -> bool:
         return is_digest(digest) and self._content.is_well(digest)

@@ -44,18 +44,24 @@ _SWEEP_S = 3600.0
 class _Wanted:
     """A requested file."""
 
-    def __init__(self, size: int, held: int) -> None:
+    def __init__(self, size: int, held: int, attempt: int) -> None:
         self.size = size
         self.held = held
-        self.attempt = 0
+        self.attempt = attempt
         self.damaged = 0
         self.waiting = 0
+        self.is_receiving = False
         #: Set while a complete file is checked; the check continues when the connection ends.
         self.checking: asyncio.Future[None] | None = None
         self.growing = Growing()
         #: Held by the thread that reads the received part.
         self.reading = threading.Lock()
         self.there: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the file is being received or checked."""
+        return self.is_receiving or self.checking is not None
 
 
 class Contents:
@@ -74,6 +80,8 @@ class Contents:
         self.in_volumes: dict[str, frozenset[str]] = {}
         self._changed = changed
         self._wanted: dict[str, _Wanted] = {}
+        #: The file request that :meth:`next_requests` returned last.
+        self._requested: ContentWant | None = None
         #: Files that this agent has checked.
         self._checked: set[str] = set()
         #: The secrets, which are requested in the same way.
@@ -87,23 +95,25 @@ class Contents:
                 ``SWL-506`` the file is larger than this node lends.
         """
         path = self._directory / digest
-        wanted = self._wanted.get(digest)
-        if wanted is None:
+        if digest not in self._wanted:
             received = await asyncio.to_thread(self._look, digest)
             if received is None:
                 return path
             if self.room is not None:
                 needed = {digest, *self._in_use()}
                 await asyncio.to_thread(self.room.make, self._directory, size - received, needed)
-            wanted = self._wanted.setdefault(digest, _Wanted(size, received))
-            self._changed()
+            if digest not in self._wanted:
+                if path.exists():  # another caller's download ended meanwhile
+                    return path
+                self._wanted[digest] = _Wanted(size, received, self._first_attempt(digest))
+        wanted = self._wanted[digest]
         wanted.waiting += 1
+        self._changed()
         try:
             await asyncio.shield(wanted.there)
         finally:
             wanted.waiting -= 1
-            if not wanted.waiting and wanted.checking is None and self._wanted.get(digest) is wanted:
-                del self._wanted[digest]  # the received part stays for a while
+            self._settle(digest, wanted)
         return path
 
     async def read(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
@@ -164,11 +174,16 @@ class Contents:
             (self._directory / digest).unlink(missing_ok=True)
 
     def next_requests(self) -> tuple[ContentWant | SecretWant, ...]:
-        """Return the next requests to the coordinator: all secrets, and one file."""
+        """Return the next requests to the coordinator: all secrets, and one file.
+
+        The caller sends only those that differ from the result of its previous call.
+        """
         secrets = self.sealed.next_requests()
         for digest, wanted in self._wanted.items():
-            if wanted.checking is None:
-                return (*secrets, ContentWant(digest, wanted.held, wanted.attempt))
+            if wanted.waiting and wanted.checking is None:
+                self._requested = ContentWant(digest, wanted.held, wanted.attempt)
+                return (*secrets, self._requested)
+        self._requested = None
         return secrets
 
     def answered(self, message: ContentNone | SecretSent) -> None:
@@ -186,7 +201,7 @@ class Contents:
             SwarmletError: The file is no longer requested, or it cannot be written.
         """
         wanted = self._wanted.get(target.digest)
-        if wanted is None or wanted.checking is not None or wanted.held != target.offset:
+        if wanted is None or wanted.is_busy or wanted.held != target.offset:
             raise error(
                 Code.CONTENT_MISSING,
                 digest=target.digest[:12],
@@ -199,6 +214,7 @@ class Contents:
             refusal = _disk(failure, self._directory)
             self._end(target.digest, refusal)
             raise refusal from failure
+        wanted.is_receiving = True
         try:
             os.ftruncate(file, target.offset)
             os.lseek(file, target.offset, os.SEEK_SET)
@@ -216,9 +232,21 @@ class Contents:
                 wanted.held = os.fstat(file).st_size
                 wanted.attempt += 1
             os.close(file)
-            self._changed()
+            wanted.is_receiving = False
+            self._settle(target.digest, wanted)
 
     # ---- helpers
+
+    def _first_attempt(self, digest: str) -> int:
+        """Return an attempt number that makes a new request differ from the last one, so that it is sent."""
+        last = self._requested
+        return last.attempt + 1 if last is not None and last.digest == digest else 0
+
+    def _settle(self, digest: str, wanted: _Wanted) -> None:
+        """Forget a file that nobody waits for or works on, and have the next request sent."""
+        if not wanted.waiting and not wanted.is_busy and self._wanted.get(digest) is wanted:
+            del self._wanted[digest]  # the received part stays for a while
+        self._changed()
 
     async def _follow(self, digest: str, wanted: _Wanted) -> None:
         """Hash a file while it is received, so that little is left to check at its end."""
@@ -262,7 +290,7 @@ class Contents:
             self._end(digest, failure)
         wanted.checking, wanted.held, wanted.growing = None, 0, Growing()
         wanted.attempt += 1
-        self._changed()
+        self._settle(digest, wanted)
 
     def _end(self, digest: str, failure: SwarmletError | None) -> None:
         wanted = self._wanted.pop(digest, None)

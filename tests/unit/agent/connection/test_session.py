@@ -70,7 +70,7 @@ from swarmlet.link.messages import (
     encode,
 )
 from swarmlet.link.shared_events import IllegalEventError
-from swarmlet.link.stream_messages import LogsOpen, StreamClose
+from swarmlet.link.stream_messages import LogsOpen, SecretSent, SecretWant, StreamClose
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
@@ -189,6 +189,14 @@ def test_a_change_that_does_not_fit_asks_once_for_a_snapshot():
 def test_an_observation_is_sent_once_until_it_changes():
     drive = ready().feed(Observations((seen(1), seen(2))), Observations((seen(1), seen(2, 2))))
     assert drive.sent == [Observed((seen(1), seen(2))), Observed((seen(2, 2),))]
+
+
+def test_a_secret_is_requested_again_only_after_its_answer():
+    first, second = SecretWant("db", 0, b"key"), SecretWant("api", 0, b"key")
+    wanting = Observations((), (first, second))
+    drive = ready().feed(wanting, wanting)
+    assert drive.sent == [first, second]
+    assert drive.feed(SecretSent("db", 0, b"sealed"), wanting).sent == [first, second, first]
 
 
 def test_an_acknowledgement_is_passed_on():
