@@ -182,9 +182,7 @@ class Streams:
 
         A node does not repeat an unanswered request, so this keeps trying while the connection is busy.
         """
-        # A repeated request from the start may mean damage, on this disk or on the way.
-        is_suspect = want.attempt and not want.offset
-        is_damaged = bool(is_suspect) and not await asyncio.to_thread(self._is_intact, want.digest)
+        is_damaged = want.attempt > 0 and await asyncio.to_thread(self._is_damaged, want)
         while not await self._answer(peer, want, is_damaged=is_damaged):
             await asyncio.sleep(RETRY_S)
             if peer.wanted_file is not want or self._peers.get(peer.node_uid) is not peer:
@@ -214,8 +212,12 @@ class Streams:
             os.close(file)
         return True
 
-    def _is_intact(self, digest: str) -> bool:
-        return is_digest(digest) and self._content.is_well(digest)
+    def _is_damaged(self, repeated: ContentWant) -> bool:
+        """Verify a file that a node requests again from its start, or from beyond its end."""
+        if not is_digest(repeated.digest):
+            return True
+        size, _ = self._content.progress_of(repeated.digest)
+        return not 0 < repeated.offset < size and not self._content.is_well(repeated.digest)
 
     async def _opened(self, peer: Peer, message: StreamOpened) -> None:
         if peer.relay is not None:

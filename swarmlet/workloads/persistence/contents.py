@@ -32,6 +32,8 @@ _PART = ".part"
 _FRESH = ".fresh"
 #: Number of transfers with a wrong digest after which a file is given up.
 _DAMAGED_MOST = 3
+#: The errors of a transfer that come from this node's disk; another try would end in the same way.
+_DISK_ERRORS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EROFS})
 
 
 #: Bytes that are read at a time, and seconds between two reads of an incomplete file: by its user, and by the
@@ -92,7 +94,7 @@ class Contents:
 
         Raises:
             SwarmletError: ``SWL-521`` the coordinator does not have it, ``SWL-302`` the disk is full,
-                ``SWL-506`` the file is larger than this node lends.
+                ``SWL-301`` the disk fails, ``SWL-506`` the file is larger than this node lends.
         """
         path = self._directory / digest
         if digest not in self._wanted:
@@ -229,9 +231,11 @@ class Contents:
                 follower.cancel()
         finally:
             if wanted.checking is None and wanted.attempt == attempt:  # else it was damaged, and is gone
-                wanted.held = os.fstat(file).st_size
                 wanted.attempt += 1
-            os.close(file)
+                with contextlib.suppress(OSError):  # then the same part is requested again
+                    wanted.held = os.fstat(file).st_size
+            with contextlib.suppress(OSError):  # a lost write shows in the digest
+                os.close(file)
             wanted.is_receiving = False
             self._settle(target.digest, wanted)
 
@@ -262,7 +266,7 @@ class Contents:
 
     async def _take(self, digest: str, wanted: _Wanted, file: int, carried: Carried) -> None:
         """Check a file after its transfer, if it is complete."""
-        if carried.errno == errno.ENOSPC:
+        if carried.errno in _DISK_ERRORS:
             refusal = _disk(OSError(carried.errno, os.strerror(carried.errno)), self._directory)
             self._end(digest, refusal)
             raise refusal

@@ -34,6 +34,8 @@ class Sealed:
         self._key: _native.SealingKey | None = None
         self._is_used: bool | None = None
         self._wanted: dict[Secret, asyncio.Future[bytes]] = {}
+        #: Secrets that did not come in time, and have to be requested again.
+        self._overdue: set[Secret] = set()
         #: Held by a thread that uses the directory: replicas start and end at the same time.
         self._lock = threading.Lock()
         #: The files that were needed at the last tidying, or were asked for since.
@@ -60,6 +62,8 @@ class Sealed:
             if secret.version:
                 await asyncio.to_thread(self._keep, secret, sealed)
         except TimeoutError:
+            self._overdue.add(secret)
+            self._changed()
             raise error(
                 Code.SECRET_UNSENT, name=secret.name, detail="the coordinator is not connected"
             ) from None
@@ -70,14 +74,20 @@ class Sealed:
         return sealed
 
     def next_requests(self) -> tuple[SecretWant, ...]:
-        """Return the next requests to the coordinator."""
+        """Return the next requests to the coordinator.
+
+        The caller sends only new ones, so an overdue secret is left out once and is new in the next call.
+        """
         if self._key is None:
             return ()
-        key, missing = (
-            self._key.public_key,
-            (secret for secret, arrival in self._wanted.items() if not arrival.done()),
+        overdue, self._overdue = self._overdue, set()
+        if overdue:
+            self._changed()
+        return tuple(
+            SecretWant(secret.name, secret.version, self._key.public_key)
+            for secret, arrival in self._wanted.items()
+            if not arrival.done() and secret not in overdue
         )
-        return tuple(SecretWant(secret.name, secret.version, key) for secret in missing)
 
     def accept(self, message: SecretSent) -> None:
         """Accept a secret of the coordinator, or its reason for sending none."""

@@ -18,7 +18,7 @@ from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.nodes.streams import Streams
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.stream_messages import ContentWant, StreamClose, StreamOpen
+from swarmlet.link.stream_messages import ContentNone, ContentWant, StreamClose, StreamOpen
 from swarmlet.link.stream_targets import ContentTarget, MetricsTarget, UsageTarget, VolumesTarget
 from swarmlet.model import features
 from swarmlet.model.log_lines import Range
@@ -101,3 +101,12 @@ async def test_a_file_is_sent_once_the_connection_is_no_longer_busy(
         refusal = StreamClose(message.stream, Code.CONTENT_MISSING, {"digest": digest, "detail": "cancelled"})
         await streams.handlers[StreamClose](peer, refusal)
     await asyncio.wait_for(asyncio.gather(*tasks), 10)
+
+
+async def test_a_node_learns_that_the_stored_file_was_cut_short(tmp_path: Path) -> None:
+    digest, peer, work = sha256(b"text").hexdigest(), Member(), []
+    (tmp_path / digest).write_bytes(b"te")
+    streams = Streams({}, ClusterState(CLUSTER), SystemClock(), Content(tmp_path), work.append)
+    await streams.handlers[ContentWant](peer, ContentWant(digest, 2, 1))
+    await work.pop()
+    assert peer.sent == [ContentNone(digest, "the file on the coordinator's disk is damaged or was removed")]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import errno
 import os
 import threading
 from hashlib import sha256
@@ -164,3 +166,19 @@ async def test_an_interrupted_download_that_nobody_waits_for_is_forgotten(tmp_pa
     async with contents.join(ContentTarget(DIGEST, 0)):
         await cancel(stopped)
     assert (contents.next_requests(), contents.coming([File("a", DIGEST, len(TEXT))])) == ((), "")
+
+
+@pytest.mark.parametrize(
+    ("number", "code"),
+    [(errno.ENOSPC, "SWL-302"), (errno.EDQUOT, "SWL-302"), (errno.EFBIG, "SWL-301"), (errno.EIO, "SWL-301")],
+)
+async def test_a_disk_that_refuses_the_file_ends_the_wait(tmp_path: Path, number: int, code: str) -> None:
+    contents = Contents(tmp_path, lambda: None)
+    getting = await wanted(contents)
+    with contextlib.suppress(SwarmletError):
+        async with contents.join(ContentTarget(DIGEST, 0)) as descriptors:
+            await descriptors.ended(Carried(1, 1, 0, 0, number))
+    assert not contents.next_requests()
+    with pytest.raises(SwarmletError) as refusal:
+        await getting
+    assert refusal.value.code == code

@@ -299,3 +299,18 @@ async def test_secrets_lie_where_no_logout_removes_them(cluster: Cluster, monkey
         assert (await cluster.provider.grant(cluster.job())).env["SWARM_SECRETS"].startswith(lasting)
         await cluster.provider.take_back("w.0.1")
         assert not os.listdir(lasting)  # noqa: PTH208
+
+
+async def test_a_secret_whose_answer_was_lost_is_requested_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sealed_secrets, "PATIENCE_S", 0)
+    changes = []
+    sealed = sealed_secrets.Sealed(tmp_path, lambda: changes.append("changed"))
+    with pytest.raises(SwarmletError, match="not connected"):
+        await sealed.get(ONE)
+    lists = []
+    while changes:  # as the session does, which sends only what the previous list lacked
+        changes.clear()
+        lists.append([request.name for request in sealed.next_requests()])
+    assert lists == [[], [ONE.name]]
