@@ -89,7 +89,7 @@ async def test_a_file_is_sent_once_the_connection_is_no_longer_busy(
                 peer, StreamClose(peer.sent.pop().stream, Code.REQUEST_REFUSED)
             )
         if meanwhile == "another request":
-            await streams.handlers[ContentWant](peer, ContentWant(digest, 2, 1))
+            await streams.handlers[ContentWant](peer, ContentWant(digest, 2))
         elif meanwhile == "a new connection":
             peer = peers[peer.node_uid] = Member()
     peer.full = False
