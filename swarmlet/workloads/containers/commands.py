@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Sequence
 
 from swarmlet.errors import Code, error
 from swarmlet.workloads.containers.engine import Engine
+from swarmlet.workloads.containers.pause_gate import PauseGate
 from swarmlet.workloads.containers.stream import EngineStreamError, read_output
 from swarmlet.workloads.exit_reasons import Exit, from_shell_code
 from swarmlet.workloads.logs.output import LogBuffer
@@ -20,10 +22,11 @@ _START = b'{"Detach":false,"Tty":false}'
 class Inside:
     """The commands that run in one container beside its program."""
 
-    def __init__(self, engine: Engine, container_id: str) -> None:
+    def __init__(self, engine: Engine, container_id: str, gate: PauseGate) -> None:
         """Run commands in a container of ``engine``."""
         self._engine = engine
         self._container_id = container_id
+        self._gate = gate
         self._last = ""
 
     async def run(self, command: Sequence[str], buffer: LogBuffer) -> Exit:
@@ -37,9 +40,12 @@ class Inside:
             if previous is None or not previous.get("Running"):
                 break
             await asyncio.sleep(LOOK_S)
-        self._last = await self._engine.command(self._container_id, command)
         try:
-            async with self._engine.stream(f"/exec/{self._last}/start", "POST", body=_START) as reader:
+            async with contextlib.AsyncExitStack() as connection:
+                async with self._gate.starting():
+                    self._last = await self._engine.command(self._container_id, command)
+                    start = self._engine.stream(f"/exec/{self._last}/start", "POST", body=_START)
+                    reader = await connection.enter_async_context(start)
                 async for stream, part in read_output(reader):
                     buffer.append(stream, part)
         except EngineStreamError as failure:

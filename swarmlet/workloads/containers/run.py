@@ -13,6 +13,7 @@ from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.containers import exit_states
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
+from swarmlet.workloads.containers.pause_gate import PauseGate
 from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit
@@ -72,6 +73,7 @@ class ContainerRun:
         self.image_check: HealthCheck | None = None
         self._began_s = asyncio.get_running_loop().time()
         self._engine = engine
+        self._gate = PauseGate(engine, container_id)
         self._inside: Inside | None = None
         self._addresses: dict[tuple[int, bool], tuple[str, int]] = {}
         self._stop_signal = stop_signal
@@ -112,7 +114,7 @@ class ContainerRun:
         if self._inside is None:
             from swarmlet.workloads.containers.commands import Inside  # noqa: PLC0415 - rarely needed
 
-            self._inside = Inside(self._engine, self.container_id)
+            self._inside = Inside(self._engine, self.container_id, self._gate)
         return await self._inside.run(command, buffer)
 
     async def used(self, _machine: Callable[[int], Measure | None]) -> Measure | None:
@@ -123,7 +125,8 @@ class ContainerRun:
         """Run an interactive command within the container."""
         from swarmlet.workloads.containers import exec_session  # noqa: PLC0415 - rarely needed
 
-        return await exec_session.begin(self._engine, self.container_id, command, terminal)
+        async with self._gate.starting():
+            return await exec_session.begin(self._engine, self.container_id, command, terminal)
 
     async def settle(self) -> None:
         """Wait for the moment in which an init may report that there is no program.
@@ -171,16 +174,21 @@ class ContainerRun:
         return found
 
     async def pause(self) -> None:
-        """Freeze the container."""
+        """Freeze the container; commands in it wait for :meth:`resume`, which must follow a failure too."""
         self.paused_until = math.inf
         try:
-            await self._engine.ask(f"/containers/{self.container_id}/pause", "POST")
+            is_safe = await self._gate.close()
+            if is_safe and self.paused_until == math.inf:  # else it was told to stop meanwhile
+                await self._engine.ask(f"/containers/{self.container_id}/pause", "POST")
         except (SwarmletError, GoneError) as failure:
             why = failure.fields.get("detail") if isinstance(failure, SwarmletError) else failure
-            detail = (
-                f"{self._program.node} cannot pause a container ({why}); stop the workload for the backup"
-            )
-            raise error(Code.TRANSFER_FAILED, detail=detail) from failure
+            raise self._cannot_pause(str(why)) from failure
+        if not is_safe:
+            raise self._cannot_pause("a command is still starting in it")
+
+    def _cannot_pause(self, why: str) -> SwarmletError:
+        detail = f"{self._program.node} cannot pause a container ({why}); stop the workload for the backup"
+        return error(Code.TRANSFER_FAILED, detail=detail)
 
     async def resume(self) -> None:
         """Thaw the container; if its engine is away, as soon as that is back."""
@@ -195,6 +203,7 @@ class ContainerRun:
                     continue
             break
         self.paused_until = asyncio.get_running_loop().time()
+        self._gate.open()
 
     async def terminate(self) -> None:
         """Send the signal that the image names, SIGTERM by default."""
