@@ -1,10 +1,15 @@
-"""Runs commands within a container, one at a time: an engine cannot end a command, only the container."""
+"""Runs commands, such as health checks, within a container.
+
+An engine cannot end a command, only the container. So a command waits for its own earlier run, or runs that
+hang would pile up. It does not wait for other commands: a database dump must not delay a health check.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Mapping
+from typing import Any
 
 from swarmlet.errors import Code, error
 from swarmlet.workloads.containers.engine import Engine
@@ -13,10 +18,21 @@ from swarmlet.workloads.containers.stream import EngineStreamError, read_output
 from swarmlet.workloads.exit_reasons import Exit, from_shell_code
 from swarmlet.workloads.logs.output import LogBuffer
 
-#: Seconds between two checks of an earlier command that still runs.
-LOOK_S = 0.5
+#: Seconds between two checks of a command whose output has ended, and of an earlier one that still runs.
+POLL_S, _EARLIER_POLL_S = 0.05, 0.5
 
 _START = b'{"Detach":false,"Tty":false}'
+
+
+def exit_of(state: Mapping[str, Any] | None) -> Exit | None:
+    """Return how a command ended, by the engine's inspection of it; ``None`` while it runs."""
+    if state is None:
+        return Exit(code=255, detail="the container exited")
+    if state.get("Running"):
+        return None
+    if state.get("ExitCode") is None:
+        return Exit(code=255, detail="the container engine did not start the command")
+    return from_shell_code(int(state["ExitCode"]), out_of_memory=False)
 
 
 class Inside:
@@ -27,24 +43,23 @@ class Inside:
         self._engine = engine
         self._container_id = container_id
         self._gate = gate
-        self._last = ""
+        #: The id of the latest run of each command.
+        self._latest: dict[tuple[str, ...], str] = {}
 
-    async def run(self, command: Sequence[str], buffer: LogBuffer) -> Exit:
+    async def run(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
         """Run a command as the container's user; return how it ended. Cancelling does not end the command.
 
         Raises:
             SwarmletError: ``SWL-507``: the engine cannot run the command; ``SWL-503``: the engine went away.
         """
-        while self._last:
-            previous = await self._engine.command_state(self._last)
-            if previous is None or not previous.get("Running"):
-                break
-            await asyncio.sleep(LOOK_S)
+        if earlier := self._latest.get(command):
+            await self._ending(earlier, _EARLIER_POLL_S)
         try:
             async with contextlib.AsyncExitStack() as connection:
                 async with self._gate.starting():
-                    self._last = await self._engine.command(self._container_id, command)
-                    start = self._engine.stream(f"/exec/{self._last}/start", "POST", body=_START)
+                    command_id = await self._engine.command(self._container_id, command)
+                    self._latest[command] = command_id
+                    start = self._engine.stream(f"/exec/{command_id}/start", "POST", body=_START)
                     reader = await connection.enter_async_context(start)
                 async for stream, part in read_output(reader):
                     buffer.append(stream, part)
@@ -52,7 +67,10 @@ class Inside:
             raise error(
                 Code.ENGINE_REFUSED if failure.status else Code.ENGINE_MISSING, detail=str(failure)
             ) from failure
-        state = await self._engine.command_state(self._last)
-        if state is None:
-            return Exit(code=255, detail="the container exited")
-        return from_shell_code(int(state.get("ExitCode") or 0), out_of_memory=False)
+        return await self._ending(command_id, POLL_S)
+
+    async def _ending(self, command_id: str, poll_s: float) -> Exit:
+        while True:
+            if (outcome := exit_of(await self._engine.command_state(command_id))) is not None:
+                return outcome
+            await asyncio.sleep(poll_s)

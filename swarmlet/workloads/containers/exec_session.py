@@ -11,14 +11,13 @@ from pathlib import Path
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Size
+from swarmlet.workloads.containers.commands import POLL_S, exit_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.stream import EngineStreamError, open_both_ways, read_output
-from swarmlet.workloads.exit_reasons import Exit, from_shell_code
+from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.logs.output import STDOUT
 
 _READ_BYTES = 32 * 1024
-#: Seconds between two checks of a command whose output has ended.
-_LOOK_S = 0.05
 
 
 async def begin(
@@ -111,11 +110,11 @@ class ContainerExecSession(Attached):
             state = await self._engine.command_state(self._number)
             if state is None:
                 return Exit(detail="the container exited")
-            if not state.get("Running"):
-                return from_shell_code(int(state.get("ExitCode") or 0), out_of_memory=False)
+            if (outcome := exit_of(state)) is not None:
+                return outcome
             if self._writer.is_closing():
                 return Exit(signal=signal.SIGKILL)
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(POLL_S)
 
     async def resize(self, size: Size) -> None:
         """Change the size of the command's terminal, unless the command has just ended."""

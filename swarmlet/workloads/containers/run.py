@@ -74,6 +74,7 @@ class ContainerRun:
         self._began_s = asyncio.get_running_loop().time()
         self._engine = engine
         self._gate = PauseGate(engine, container_id)
+        self._change: asyncio.Task[None] | None = None
         self._inside: Inside | None = None
         self._addresses: dict[tuple[int, bool], tuple[str, int]] = {}
         self._stop_signal = stop_signal
@@ -175,10 +176,28 @@ class ContainerRun:
 
     async def pause(self) -> None:
         """Freeze the container; commands in it wait for :meth:`resume`, which must follow a failure too."""
+        await self._in_turn(self._freeze)
+
+    async def resume(self) -> None:
+        """Thaw the container; if its engine is away, as soon as that is back."""
+        await self._in_turn(self._thaw)
+
+    async def _in_turn(self, change: Callable[[], Awaitable[None]]) -> None:
+        """Pause or resume after the earlier change, and finish even if the caller is cancelled."""
+        earlier = self._change
+
+        async def after_earlier() -> None:
+            if earlier is not None:
+                await asyncio.wait([earlier])
+            await change()
+
+        self._change = asyncio.create_task(after_earlier())
+        await asyncio.shield(self._change)
+
+    async def _freeze(self) -> None:
         self.paused_until = math.inf
         try:
-            is_safe = await self._gate.close()
-            if is_safe and self.paused_until == math.inf:  # else it was told to stop meanwhile
+            if is_safe := await self._gate.close():
                 await self._engine.ask(f"/containers/{self.container_id}/pause", "POST")
         except (SwarmletError, GoneError) as failure:
             why = failure.fields.get("detail") if isinstance(failure, SwarmletError) else failure
@@ -190,8 +209,7 @@ class ContainerRun:
         detail = f"{self._program.node} cannot pause a container ({why}); stop the workload for the backup"
         return error(Code.TRANSFER_FAILED, detail=detail)
 
-    async def resume(self) -> None:
-        """Thaw the container; if its engine is away, as soon as that is back."""
+    async def _thaw(self) -> None:
         while not self.ended.done():
             try:
                 await self._engine.ask(f"/containers/{self.container_id}/unpause", "POST")
