@@ -126,8 +126,8 @@ class _Trip:
 
     def _act(self) -> None:
         action, store = self._journey.action, f"{app.NAME}/store"
-        if action == "update" and self._try("deploy", self._file(2)):
-            self._expect_version(2, "an update")
+        if action == "update":
+            self._update()
         elif action in BAD_UPDATES:
             began = time.monotonic()
             self._update_badly(action)
@@ -146,6 +146,19 @@ class _Trip:
             self._stop(action)
         elif action in RESTORES:
             self._restore(action)
+
+    def _update(self) -> None:
+        can_run = self._can_run()
+        if not self._try("deploy", self._file(2)):
+            return
+        if can_run:
+            self._expect_version(2, "an update")
+        else:  # the dashboard does not wait for the result, so the status has to name the lost node
+            self._expect(lambda _: self._update_waits_for_lost_node(), "an update that needs the lost node")
+
+    def _update_waits_for_lost_node(self) -> bool:
+        update = self._home.workload(app.subject_of(self._journey)).get("update") or {}
+        return update.get("obstacle") == "away" and "on right, which is down" in update["why"]
 
     def _update_badly(self, mode: str) -> None:
         journey, step = self._journey, ("deploy", self._file(2, mode))
