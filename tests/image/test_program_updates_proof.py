@@ -227,8 +227,14 @@ def test_forty_agents_are_updated_by_waves_while_an_observer_counts_their_work(w
         )
         return command.process.returncode, fewest, starts
 
-    # It passes its canary, and fails on some nodes of a later wave.
-    world.offer("0.9.0", f"import os; os.environ['SWARM_NODE_NAME'] in {names[10:14]} and os._exit(3)")
+    # It passes its canary, the first node to finish the download, and fails on some nodes of a later wave.
+    canary = str(world.directory / "canary")
+    world.offer(
+        "0.9.0",
+        f"import os; name, canary = os.environ['SWARM_NODE_NAME'], {canary!r};"
+        " os.path.islink(canary) or os.symlink(name, canary);"
+        f" name in {names[10:14]} and name != os.readlink(canary) and os._exit(3)",
+    )
     code, fewest, starts = observed("--downloads", "40")
     eventually(lambda: not world.ask("/v1/agents/update")["counts"]["restarting"], "the wave's end", BACK_S)
     versions = Counter((world.node(name) or {})["version"] for name in names)
