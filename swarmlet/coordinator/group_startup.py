@@ -190,7 +190,8 @@ async def _lead(means: Means, group: Group, left: asyncio.Event) -> bool:
             await asyncio.Event().wait()  # a running coordinator ends in order
 
     try:
-        await wait_for_first(decide(means._replace(keys=keys), ready), over_before_ready())
+        with means.store.only_in(term):
+            await wait_for_first(decide(means._replace(keys=keys), ready), over_before_ready())
     except* SwarmletError as failures:
         catalogued = [failure for failure in leaves_of(failures) if isinstance(failure, SwarmletError)]
         lasting = [failure for failure in catalogued if failure.code not in _PASSING]

@@ -229,13 +229,20 @@ class GroupWriter:
 
     def _request_confirmation(self) -> None:
         """Request one confirmation of the lead for all waiting callers."""
-        requests = [self._confirmations.popleft() for _ in range(len(self._confirmations))]
-        if requests:
+        waiting = [self._confirmations.popleft() for _ in range(len(self._confirmations))]
+        if requests := self._in_this_term(waiting):
             self._tickets += 1
             if self._role.serves and self._quorum.read(self._tickets):
                 self._reads[self._tickets] = requests
             else:
                 answer(requests, [_not_the_leader() for _ in requests])
+
+    def _in_this_term(self, waiting: list[QueuedWork]) -> list[QueuedWork]:
+        """Refuse the work of an earlier term, and return the rest."""
+        valid = (None, self._role.term)
+        if outdated := [item for item in waiting if item.term not in valid]:
+            answer(outdated, [_not_the_leader() for _ in outdated])
+        return [item for item in waiting if item.term in valid]
 
     # ---- proposing
 
@@ -244,7 +251,7 @@ class GroupWriter:
         while self._queue and len(self._proposed) < _MOST_PROPOSED:
             batch = self._batch()
             self._run_local([item for item in batch if not _is_shared(item)])
-            commands = self._with_room([item for item in batch if _is_shared(item)])
+            commands = self._with_room(self._in_this_term([item for item in batch if _is_shared(item)]))
             if commands:
                 self._tickets += 1
                 if self._role.serves and self._propose_entry(self._tickets, commands):

@@ -44,7 +44,8 @@ class QueuedWork(NamedTuple):
     ``on_end`` is called on ``loop`` before the future gets the result, in the order of the work, also if the
     caller does not wait any more. Its argument is the result, or ``None`` when the work was refused or
     failed. ``urgent`` work may use the reserve. ``command`` is the command that other members of a group
-    apply too, and ``group`` has the new voters and standbys.
+    apply too, and ``group`` has the new voters and standbys. With a ``term``, a member of a group accepts
+    the work only while it leads in that term.
     """
 
     work: Callable[[sqlite3.Connection], object]
@@ -54,6 +55,7 @@ class QueuedWork(NamedTuple):
     urgent: bool = False
     command: AnyCommand | None = None
     group: tuple[Sequence[int], Sequence[int]] | None = None
+    term: int | None = None
 
 
 class Done(NamedTuple):

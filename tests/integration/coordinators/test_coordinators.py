@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import http.client
 import math
 import signal
+import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextlib import closing
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from tests.integration.asking import requested
 from tests.integration.harness import eventually
 from tests.integration.registers import Act, People, contradiction, saw, wrote
 from tests.integration.three import Three, three
@@ -55,6 +60,37 @@ def test_whatever_becomes_of_leaders_one_order_explains_every_answer(group: Thre
     after = group.workload("steady")["assignments"]
     assert [(one["assignment_id"], one["restarts"]) for one in after] == [(before[0]["assignment_id"], 0)]
     assert len(group.heads()) == 1
+
+
+def unfinished_login(address: str) -> http.client.HTTPSConnection:
+    """Start a request whose body never comes; a leader waits some seconds for it before it stops."""
+    trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
+    connection = http.client.HTTPSConnection(address, context=trust, timeout=30)
+    headers = {"Idempotency-Key": "slow", "Content-Length": "9", "Content-Type": "application/json"}
+    connection.request("POST", "/v1/login", headers=headers | {"Expect": "100-continue"})
+    assert b" 100 " in connection.sock.recv(100)
+    return connection
+
+
+def accepted(place: Path, *request: Any) -> Mapping[str, Any]:
+    """Send a request until a coordinator accepts it; return the answer."""
+    return eventually(
+        lambda: (reply := requested(place, *request))[0] == "taken" and reply[1], f"an answer to {request}"
+    )
+
+
+def test_a_leader_that_is_elected_again_while_it_stops_gives_no_outdated_answer(tmp_path: Path) -> None:
+    with three(tmp_path, early=["pi"]) as group:
+        first = group.leader()
+        second = next(name for name in group.names if name != first)
+        back, away = ({"name": group.named(name)} for name in (first, second))
+        with closing(unfinished_login(group.api(first))):
+            accepted(group.places[first], "POST", "/v1/coordinators/lead", away)
+            eventually(lambda: group.parts(second).get(away["name"]) == "leads", "the handover")
+            accepted(group.places[second], "PATCH", "/v1/nodes/pi/labels", {"labels": {"room": "lab"}})
+            accepted(group.places[second], "POST", "/v1/coordinators/lead", back)
+            assert accepted(group.places[first], "GET", "/v1/nodes/pi")["labels"].get("room") == "lab"
 
 
 @pytest.mark.parametrize(
