@@ -74,7 +74,10 @@ def test_strings_are_hashed_so_that_nobody_can_make_them_collide(platform: str) 
 
 
 def test_freed_memory_goes_back_and_a_fork_finds_malloc_unlocked(platform: str) -> None:
-    assert rootfs.python(platform, ALLOCATING) == "True\n{0}\n"
+    went_back, exit_codes = rootfs.python(platform, ALLOCATING).splitlines()
+    assert exit_codes == "{0}"
+    # qemu sometimes loads the C library just above the heap. Then malloc maps blocks, and frees them later.
+    assert went_back == "True" or platform != NATIVE
 
 
 def test_what_a_one_line_program_imports_is_there(platform: str) -> None:
