@@ -7,6 +7,7 @@ import contextlib
 import logging
 import shutil
 from collections.abc import Awaitable
+from functools import partial
 from typing import Final
 
 from swarmlet.clock import Clock
@@ -172,7 +173,7 @@ async def _lead(means: Means, group: Group, left: asyncio.Event) -> bool:
     """Decide for one term, or until this coordinator has left the group; return whether it got ready."""
     term, is_ready = group.leadership.role.term, False
     keys = Keys.open(means.config.directory)
-    keys.files.on_changed = group.keys.changed
+    keys.files.commit = partial(group.keys.commit, term)
 
     async def over() -> None:
         # Also end after losing and regaining the lead: memory lacks the other leader's changes.

@@ -212,7 +212,7 @@ class Wiring:
         rank.on_outranked, self._restore = self.ended.set, rank.own
         self.hold = rank.begin(snapshot, clock, config.terms)
         handlers[Outranked] = partial(rank.reported, cluster.nodes)
-        self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer.apply, rank.own)
+        self._connections = Connections(engine, cluster, clock, tasks, handlers, state_writer, rank.own)
         self.leases = Leases(registry, cluster, state_writer, clock, tasks)
         self.publishing.is_off = self.is_trial = rank.is_trial
         state_writer.on_changed(self.publishing.changed)

@@ -18,6 +18,7 @@ import contextlib
 import os
 import stat
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -46,8 +47,8 @@ class AuthorityFiles:
         self._root = directory / "root.crt"
         self._root_key = directory / "root.key"
         self._intermediate = directory / "intermediate.pem"
-        #: Called once a changed key is on disk, before it is used; an exception prevents its use.
-        self.on_changed: Callable[[], None] = lambda: None
+        #: Runs the function that writes a changed key, before the key is used; an exception prevents its use.
+        self.commit: Callable[[Callable[[], None]], None] = lambda write: write()
 
     def exists(self) -> bool:
         """Return whether there is a complete authority; remains of an interrupted founding do not count."""
@@ -100,8 +101,7 @@ class AuthorityFiles:
         with self._opening():
             renewed = ca.renew(sealed, kek, now_ms, random, believed_ms)
             authority = ca.restore(renewed, kek, random)
-        replace(self._intermediate, renewed.intermediate.encode())
-        self.on_changed()
+        self.commit(partial(replace, self._intermediate, renewed.intermediate.encode()))
         return authority
 
     def data_keys(self, *, make: bool) -> DataKeys:
@@ -128,8 +128,7 @@ class AuthorityFiles:
         Raises:
             StateError: Any error of :meth:`open`; ``SWL-302`` if the disk is full.
         """
-        replace(self._data, keys.to_text(self._read_kek()).encode())
-        self.on_changed()
+        self.commit(partial(replace, self._data, keys.to_text(self._read_kek()).encode()))
 
     # ---- files
 

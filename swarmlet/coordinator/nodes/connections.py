@@ -32,7 +32,7 @@ from swarmlet.coordinator.nodes.session import (
     plain_serial,
 )
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.store.results import Apply
+from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link import engine as link
 from swarmlet.link.messages import (
@@ -157,7 +157,7 @@ class Connections:
         clock: The clock for challenges and certificates.
         tasks: The group that owns the message tasks.
         handlers: The handler of each kind of message.
-        apply: Records what a certificate proves.
+        writer: Records what a certificate proves, and confirms that this coordinator leads.
         restore: The latest restore that this coordinator's data has been through.
     """
 
@@ -168,11 +168,12 @@ class Connections:
         clock: Clock,
         tasks: asyncio.TaskGroup,
         handlers: Mapping[type, Handler],
-        apply: Apply | None = None,
+        writer: StateWriter,
         restore: Restore | None = None,
     ) -> None:
         self._restore = restore
-        self._returning = Returning(apply, cluster, clock)
+        self._returning = Returning(writer.apply, cluster, clock)
+        self._writer = writer
         self._engine = engine
         self._cluster = cluster
         self._clock = clock
@@ -304,7 +305,10 @@ class Connections:
         logger.warning(
             "a certificate was refused", extra={"peer": peer.seen, "node": peer.node_uid, "why": reason}
         )
-        if reason == "revoked":
+        if reason == "revoked" and peer.node_uid not in self._cluster.nodes:
+            peer.phase = Phase.ENDING
+            self._tasks.create_task(self._revoke_unknown(peer))
+        elif reason == "revoked":
             peer.end(reason)
         else:
             # Released agents support this code: they keep their replicas and connect again.
@@ -314,6 +318,15 @@ class Connections:
             )
             peer.send(refusal)
             peer.hang_up("certificate-refused")
+
+    async def _revoke_unknown(self, peer: Peer) -> None:
+        """Tell a node without a record that it was removed, unless it may have joined at a later leader."""
+        try:
+            await self._writer.confirm()
+        except SwarmletError:
+            peer.hang_up("closed")
+        else:
+            peer.end("revoked")
 
     @staticmethod
     def _reject_message(peer: Peer, about: str, detail: str) -> None:

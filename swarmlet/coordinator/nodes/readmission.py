@@ -36,12 +36,12 @@ class Returning:
     """Records nodes and certificates that the database lacks.
 
     Args:
-        apply: Applies a command; ``None`` records nothing, and unknown nodes have to wait.
+        apply: Applies a command.
         cluster: The cluster state with the members.
         clock: The coordinator's clock.
     """
 
-    def __init__(self, apply: Apply | None, cluster: ClusterState, clock: Clock) -> None:
+    def __init__(self, apply: Apply, cluster: ClusterState, clock: Clock) -> None:
         self._apply = apply
         self._cluster = cluster
         self._clock = clock
@@ -65,8 +65,6 @@ class Returning:
         return None
 
     async def _recover(self, certificate: Certificate, message: m.AnyMessage, seen: str) -> str | None:
-        if self._apply is None:
-            return "the node is not in the cluster's database yet"
         command = RecoverNode(
             at_ms=self._clock.wall_ms(),
             actor=f"node:{certificate.node_uid}",
@@ -97,9 +95,8 @@ class Returning:
             node_uid=node.node_uid,
             serial=node.next_serial or "",
         )
-        if self._apply is not None:
-            with contextlib.suppress(SwarmletError):
-                await self._apply(command)
+        with contextlib.suppress(SwarmletError):
+            await self._apply(command)
 
 
 def name_in(message: m.AnyMessage) -> str | None:

@@ -116,7 +116,7 @@ class Group:
         self.copies = Copies(directory, self._others, quorum, leadership, self.files)
         self.programs = Programs(program, self._others, self.files, self.ear)
         self.outranking = Outranking(self._others)
-        self.keys = Keyrings(directory, self._others, leadership)
+        self.keys = Keyrings(directory, self._others, leadership, store)
         loop = asyncio.get_running_loop()
         self.ballots = Ballots(
             self._peers.loop,

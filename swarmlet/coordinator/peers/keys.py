@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.mesh.hub import EPOCH_FILE
 from swarmlet.coordinator.peers.messages import PeerServer
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
+from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
 from swarmlet.model.coordinators import CoordinatorRecord
 
@@ -33,12 +35,16 @@ class Keyrings:
         directory: The data directory of this coordinator.
         others: The other coordinators.
         leadership: The current leader and votes.
+        store: Confirms that this coordinator leads.
     """
 
-    def __init__(self, directory: Path, others: OtherCoordinators, leadership: Leadership) -> None:
+    def __init__(
+        self, directory: Path, others: OtherCoordinators, leadership: Leadership, store: Store
+    ) -> None:
         self._directory = directory
         self._others = others
         self._leadership = leadership
+        self._store = store
         self._loop = asyncio.get_running_loop()
         self._write_lock = asyncio.Lock()
 
@@ -47,20 +53,21 @@ class Keyrings:
         app.router.add_get(_PATH, ear.answering(self._send_keys))
         app.router.add_post(_PATH, ear.answering(self._receive_keys))
 
-    def changed(self) -> None:
-        """Wait until enough coordinators to decide have the keys that were just written; for another thread.
+    def commit(self, term: int, write: Callable[[], None]) -> None:
+        """Write a new key as the leader of a term, and wait until it is shared; for another thread.
 
         Raises:
-            SwarmletError: ``SWL-727``: the new keys must not be used.
+            SwarmletError: As :meth:`share`: the new key must not be used.
         """
-        asyncio.run_coroutine_threadsafe(self.share(), self._loop).result()
+        asyncio.run_coroutine_threadsafe(self.share(term, write), self._loop).result()
 
     async def catch_up(self) -> bool:
         """Fetch the newest keys before this coordinator serves; return false if another one leads."""
         is_logged = False
         while self._leadership.role.serves:
+            term = self._leadership.role.term
             try:
-                await self._compare()
+                await self._compare(term)
             except SwarmletError as failure:
                 if not is_logged:
                     logger.warning(
@@ -69,6 +76,8 @@ class Keyrings:
                 is_logged = True
                 await asyncio.sleep(_PAUSE_S)
             else:
+                if self._leadership.role.term != term:
+                    continue  # another leader may have changed the keys meanwhile
                 # Another leader has counted epochs: the current time is greater than any epoch of its mesh.
                 (self._directory / EPOCH_FILE).unlink(missing_ok=True)
                 return True
@@ -78,19 +87,29 @@ class Keyrings:
         """Fetch the leader's keys, and keep newer ones; raises as :mod:`.peer_client`."""
         await self._keep(await self._ask(leader))
 
-    async def _compare(self) -> None:
+    async def _compare(self, term: int) -> None:
         rings = await self._others.most(self._leadership.voters, self._ask, strict=False)
         for ring in rings:
             await self._keep(ring)
         own = await asyncio.to_thread(read_keyring, self._directory)
         if any(ring.change != own.change for ring in rings):
-            await self.share()  # too few coordinators may have the newest one
+            await self.share(term)  # too few coordinators may have the newest one
 
-    async def share(self) -> None:
-        """Send the newest keys to enough coordinators to decide; raises as :meth:`changed`."""
+    async def share(self, term: int, write: Callable[[], None] | None = None) -> None:
+        """Send the keys to enough coordinators to decide, after ``write`` has changed a key file.
+
+        The lock keeps a later leader's keys out from the confirmation until the write is done. The change
+        belongs to ``term`` however long the disk takes, so that those keys replace it.
+
+        Raises:
+            SwarmletError: ``SWL-721``: the term is over. ``SWL-727``: too few coordinators have the keys.
+        """
         async with self._write_lock:
+            await self._store.confirm(term)
+            if write is not None:
+                await asyncio.to_thread(write)
             own = await asyncio.to_thread(read_keyring, self._directory)
-            change = Change(max(self._leadership.role.term, own.change.term), own.change.number + 1)
+            change = Change(max(term, own.change.term), own.change.number + 1)
             ring = Keyring(change, own.files)
             await asyncio.to_thread(keep_keyring, self._directory, ring)
         body = msgspec.msgpack.encode(ring)

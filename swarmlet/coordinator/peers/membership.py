@@ -96,7 +96,7 @@ class Membership:
         if new_voters != voters:
             await self._vote(new_voters)
             logger.info("added voting members for leader elections", extra={"voters": len(new_voters)})
-            await self._keys.share()
+            await self._keys.share(self._leadership.role.term)
 
     async def _vote(
         self, voters: frozenset[int], gone: Collection[int] = (), command: AnyCommand | None = None
