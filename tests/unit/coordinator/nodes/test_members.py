@@ -92,7 +92,7 @@ class Cluster:
             )
         )
         self.connections = Connections(
-            self.wire, parts.cluster, parts.clock, parts.tasks, self.members.handlers
+            self.wire, parts.cluster, parts.clock, parts.tasks, self.members.handlers, parts.state_writer
         )
         self.leases = Leases(parts.registry, parts.cluster, parts.state_writer, parts.clock, parts.tasks)
         self.next = 0

@@ -10,10 +10,11 @@ import pytest
 from swarmlet import _native
 from swarmlet.coordinator.joining.admission_rules import Ceiling, judge_update
 from swarmlet.coordinator.nodes import readmission
-from swarmlet.coordinator.nodes.connections import Connections, node_bytes
+from swarmlet.coordinator.nodes.connections import node_bytes
 from swarmlet.coordinator.nodes.readmission import name_in
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import RecallRemovals, RemoveNode
+from swarmlet.errors import Code, error
 from swarmlet.link import messages as m
 from swarmlet.model.membership import NodeState
 from swarmlet.model.profile import Capabilities
@@ -27,14 +28,10 @@ STRANGER = "00000000-0000-4000-8000-00000000beef"
 
 @contextlib.asynccontextmanager
 async def restored(tmp_path, monkeypatch):
-    """A cluster whose connections record what certificates prove, and wait for nobody."""
+    """A cluster in which an unknown node does not have to wait."""
     monkeypatch.setattr(readmission, "WAIT_S", 0.0)
     async with inside(tmp_path) as parts:
-        one = Cluster(parts)
-        one.connections = Connections(
-            one.wire, parts.cluster, parts.clock, parts.tasks, one.members.handlers, parts.state_writer.apply
-        )
-        yield one
+        yield Cluster(parts)
 
 
 def open_as(one: Cluster, uid: str, serial: str, not_after_ms: int = 2**50) -> int:
@@ -101,9 +98,14 @@ async def test_a_node_whose_token_is_forgotten_is_what_its_hardware_is_and_is_gi
         assert judge_update(row, greeting(profile=other), Ceiling.kept(row))[0].fingerprint == "ff" * 32
 
 
-async def test_a_node_that_is_not_known_is_never_told_that_it_was_removed(tmp_path) -> None:
+async def test_a_node_that_is_not_known_is_never_told_that_it_was_removed(tmp_path, monkeypatch) -> None:
+    async def refuse(_command) -> None:
+        raise error(Code.NO_LEADER)
+
+    monkeypatch.setattr(readmission, "WAIT_S", 0.0)
     async with inside(tmp_path) as parts:
-        one = Cluster(parts)  # it records nothing
+        monkeypatch.setattr(parts.state_writer, "apply", refuse)
+        one = Cluster(parts)
         conn = open_as(one, STRANGER, NEWER)
         one.say(conn, m.Leave())
         await parts.until(lambda: conn in one.wire.closed)
