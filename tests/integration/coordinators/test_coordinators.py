@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import math
 import signal
-import ssl
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing
@@ -14,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from tests.fakes.strangers import tls_client
 from tests.integration.asking import requested
 from tests.integration.harness import eventually
 from tests.integration.registers import Act, People, contradiction, saw, wrote
@@ -64,9 +64,7 @@ def test_whatever_becomes_of_leaders_one_order_explains_every_answer(group: Thre
 
 def unfinished_login(address: str) -> http.client.HTTPSConnection:
     """Start a request whose body never comes; a leader waits some seconds for it before it stops."""
-    trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
-    connection = http.client.HTTPSConnection(address, context=trust, timeout=30)
+    connection = http.client.HTTPSConnection(address, context=tls_client(), timeout=30)
     headers = {"Idempotency-Key": "slow", "Content-Length": "9", "Content-Type": "application/json"}
     connection.request("POST", "/v1/login", headers=headers | {"Expect": "100-continue"})
     assert b" 100 " in connection.sock.recv(100)
