@@ -1,7 +1,7 @@
 // The matrix of images for `docker buildx bake`. A builder of the kind "docker" (the engine's own) takes one platform at
 // a time: `make images` does that; a builder of the kind "docker-container" takes them together, and can push.
 
-variable "VERSION" { default = "0.4.0" }
+variable "VERSION" { default = "0.5.0" }
 variable "REVISION" { default = "" }
 // The public key whose programs the images take as updates.
 variable "RELEASE_KEY" { default = "" }

@@ -4,7 +4,7 @@
 # Raspberry Pi OS, the device enables it in cmdline.txt and reboots once.
 # The token admits one device until it expires.
 # The device needs Python,
-# and its wheel from  make wheels  as /opt/wheels/swarmlet-0.4.0-*.whl.
+# and its wheel from  make wheels  as /opt/wheels/swarmlet-0.5.0-*.whl.
 package_update: true
 packages: [python3-venv]
 write_files:
@@ -99,7 +99,7 @@ runcmd:
     rm -rf /usr/local/lib/swarmlet # a power cut may have left half an installation
     # apt and pip reject downloads until a device without a hardware clock has the correct time.
     until python3 -m venv /usr/local/lib/swarmlet &&
-      /usr/local/lib/swarmlet/bin/pip install --quiet /opt/wheels/swarmlet-0.4.0-*.whl &&
+      /usr/local/lib/swarmlet/bin/pip install --quiet /opt/wheels/swarmlet-0.5.0-*.whl &&
       ln -sf /usr/local/lib/swarmlet/bin/swarmlet /usr/local/bin/swarmlet; do
       sleep 20
       dpkg --configure -a || true

@@ -3,4 +3,4 @@
 ARCHITECTURE.md has the tree of this package, and three ways through it.
 """
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
