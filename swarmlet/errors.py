@@ -379,8 +379,8 @@ class Code:
     )
     PROTOCOL_VERSION: Final = _entry(
         "SWL-208", PeerError, Exit.FAILED,
-        "the coordinator at {address} uses protocol version {theirs}, but this swarmlet uses version {ours}",
-        _NOTHING_HERE, "update the coordinator or swarmlet, whichever is older",
+        "the coordinator at {address} has version {theirs}, and does not work with this program's version {ours}",
+        "nothing was changed, and workloads keep running", "update the older of the two (docs/operate/upgrade.md)",
     )
     LEAVE_UNCONFIRMED: Final = _entry(
         "SWL-209", UnreachableError, Exit.UNREACHABLE,
