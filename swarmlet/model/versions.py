@@ -1,66 +1,44 @@
-"""The rule for programs of different versions (``docs/operate/upgrade.md``). Pure.
+"""The last versions of a workload, in requests and answers."""
 
-Each release has one protocol number. Programs with the same number work together. An agent with an earlier
-number stays connected and keeps its workloads, but gets no new or changed ones. Any other pair is refused
-with ``SWL-208``.
-"""
+from typing import Annotated
 
-import enum
-from typing import Final, NamedTuple
+import msgspec
 
-from swarmlet import __version__
-from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.releases import is_higher
-
-#: Raise it, once for a release, when a program of the last release would misread what this one sends.
-PROTOCOL: Final = 2
-#: The earliest release from which a running cluster can be upgraded, and its number.
-OLDEST_RELEASE: Final = "0.4.0"
-OLDEST_PROTOCOL: Final = 1
-
-UPDATE_COORDINATOR: Final = "update the coordinators first:  stratoswarm cluster update"
+from swarmlet.model.responses import View
+from swarmlet.model.spec import limits
 
 
-class Program(NamedTuple):
-    """The version of an agent, a coordinator or a client, and its protocol number."""
+class RollbackRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/workloads/{ref}/rollback``: deploy an earlier ``version`` again, as a new one."""
 
-    version: str
-    protocol: int
-
-
-THIS_PROGRAM: Final = Program(__version__, PROTOCOL)
-#: A program that does not name its version.
-UNNAMED_PROGRAM: Final = Program(f"{OLDEST_RELEASE} or earlier", OLDEST_PROTOCOL)
+    version: Annotated[int, limits(ge=1, le=2**62, flag="--to")]
 
 
-class Standing(enum.Enum):
-    """What a coordinator does with an agent."""
+class VersionView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
+    """One version of a workload.
 
-    CURRENT = enum.auto()
-    OUTDATED = enum.auto()  # it keeps its workloads, and gets no new or changed ones
-    REFUSED = enum.auto()
-
-
-def is_supported(version: str) -> bool:
-    """Return whether a running program of this version can be upgraded without leaving its cluster."""
-    return not is_higher(OLDEST_RELEASE, version)
-
-
-def judge_agent(agent: Program) -> Standing:
-    """Return what this coordinator does with an agent."""
-    if agent.protocol == PROTOCOL:
-        return Standing.CURRENT
-    is_earlier = OLDEST_PROTOCOL <= agent.protocol < PROTOCOL
-    return Standing.OUTDATED if is_earlier and is_supported(agent.version) else Standing.REFUSED
-
-
-def mismatch_error(*, address: str, coordinator: str, peer: str, step: str) -> SwarmletError:
-    """Return the error for a program that does not work with a coordinator.
-
-    Args:
-        address: The coordinator's address or name.
-        coordinator: The coordinator's version.
-        peer: The version of the program that shows the error.
-        step: How to update the older of the two.
+    Attributes:
+        version: Its number.
+        at_ms: When it was deployed, in Unix milliseconds; ``None`` if that is unknown.
+        by: The name of who deployed it.
+        image: Its image, if it has one.
+        changes: What differs from the version that it replaced; ``None`` if that one is not kept.
+        is_current: Whether it is the one that replicas get.
+        failure: Why the cluster gave it up, or what held it up until it was replaced; else empty.
+        failed_ms: When the cluster gave it up.
     """
-    return error(Code.PROTOCOL_VERSION, address=address, theirs=coordinator, ours=peer, instead=step)
+
+    version: int
+    at_ms: int | None
+    by: str
+    image: str | None
+    changes: tuple[str, ...] | None
+    is_current: bool
+    failure: str = ""
+    failed_ms: int | None = None
+
+
+class VersionList(View, frozen=True, kw_only=True):
+    """The last versions, the newest first."""
+
+    items: tuple[VersionView, ...]
