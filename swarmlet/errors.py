@@ -1480,8 +1480,8 @@ class Code:
     )
     COORDINATOR_OLDER: Final = _entry(
         "SWL-736", WorkError, Exit.FAILED,
-        "the coordinator {name} runs an older version, which does not support this feature",
-        NOTHING, "update that coordinator first, then run the same command again",
+        "the coordinator {name} has version {theirs}, and this change needs version {ours} on all coordinators",
+        NOTHING, "run  stratoswarm cluster update,  then run the same command again",
     )
     NO_LINE: Final = _entry(
         "SWL-737", WorkError, Exit.FAILED,

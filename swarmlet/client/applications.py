@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final
 
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.views import WorkloadView
-
-#: The answers of a coordinator that is too old to store objects, and to a user of a part of the cluster.
-NO_OBJECTS: Final = frozenset({Code.REQUEST_REFUSED, Code.OUTSIDE_THE_SCOPE})
 
 
 def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[WorkloadView]:
@@ -63,5 +59,5 @@ def remove_objects(apps: Iterable[str], api: Api) -> None:
         try:
             api.objects.remove(app)
         except SwarmletError as refusal:
-            if refusal.code not in NO_OBJECTS:
+            if refusal.code != Code.OUTSIDE_THE_SCOPE:
                 raise

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.client import wait
@@ -27,9 +26,8 @@ _MOST_RESTARTS = 3
 _PATIENCE_S = {Obstacle.NO_FIT: 2.0, Obstacle.AWAY: 5.0, Obstacle.TROUBLE: 20.0}
 #: Seconds for which a workload has to wait for one that failed: the deployment may be going back.
 _BLOCKED_S = 3.0
-#: How many times ``healthy_for`` a new version is watched beyond its update if it does not listen yet, and
-#: if it has restarted.
-_SILENT, _RESTARTED = 2, 6
+#: How many times ``healthy_for`` a new version is watched beyond its update if it has restarted.
+_RESTARTED = 6
 
 
 class End(enum.Enum):
@@ -127,7 +125,7 @@ def is_first_start(expected: ChangeView, item: WorkloadView) -> bool:
     return goes_on and is_starting and not item.running and not has_run
 
 
-def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[[], bool]) -> ChangeStatus:
+def with_doubts(status: ChangeStatus, item: WorkloadView) -> ChangeStatus:
     """Return the status of an update that is through, with more time for a version that may soon die."""
     live, steady_s = _live(item), item.spec.update.healthy_for_s
     if item.spec.schedule or not item.update or item.update.phase is not Phase.SETTLED:
@@ -136,9 +134,6 @@ def with_doubts(status: ChangeStatus, item: WorkloadView, refuses_all: Callable[
         return status._replace(well_s=_BLOCKED_S)
     if any(replica.restarts for replica in live):
         return status._replace(said=f"{status.said}, after a restart", well_s=_RESTARTED * steady_s)
-    # Coordinators since 0.4.0 wait for the ports themselves, and send a cause.
-    if item.cause is UNSET and not any(replica.healthy for replica in live) and refuses_all():
-        return status._replace(well_s=_SILENT * steady_s)
     return status
 
 

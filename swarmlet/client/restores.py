@@ -11,9 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from msgspec import UNSET
-from msgspec.structs import replace
-
 from swarmlet.client import transfers
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.plan import own_node
@@ -31,7 +28,6 @@ from swarmlet.model.backups import (
     TransferView,
 )
 from swarmlet.model.deployment_view import ChangeView
-from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.spec import File
 from swarmlet.model.workload import WorkloadSpec
@@ -72,13 +68,7 @@ def restore(api: Api, backup: str, options: RestoreOptions, reporter: Reporter) 
 
 def recover(api: Api, node: str, request: RecoverRequest, reporter: Reporter) -> TransferView:
     """Restore the applications of a lost node; return the ended job, which may have failed in part."""
-    try:
-        (job,) = api.volumes.recover(node, request).items
-    except SwarmletError as refusal:
-        if lacks_route(refusal, "POST /v1/nodes/"):
-            hint = "stratoswarm volume restore FILE --to NODE --replace  restores one app"
-            raise usage_error("the coordinator is too old to recover a node", hint) from None
-        raise
+    (job,) = api.volumes.recover(node, request).items
     return transfers.until_ended(api, reporter, job, with_notes=False)
 
 
@@ -89,8 +79,6 @@ def _by_coordinator(
     if "/" in request.folder:
         hint = "to list the names of the host folders, run  swarmlet share  on the node"
         raise usage_error("--folder needs the name of a host folder, not a path", hint)
-    if _is_older(api):
-        return None
     try:
         job = transfers.follow(api, reporter, api.volumes.restore_backup(name, request).items[0])
     except SwarmletError as refusal:
@@ -98,11 +86,6 @@ def _by_coordinator(
             return None
         raise
     return Restored(job.restored, job.changes)
-
-
-def _is_older(api: Api) -> bool:
-    """Return whether the coordinator is older than 0.4.0, which restores all kinds of backups itself."""
-    return tuple(map(int, api.cluster.get().version.split(".")[:2])) < (0, 4)
 
 
 @contextlib.contextmanager
@@ -172,11 +155,8 @@ class _Target:
     def in_place(self, deployment: DeployRequest) -> DeployRequest:
         return own_node(self.api).restored(deployment)
 
-    def _known(self, request: RestoreRequest) -> RestoreRequest:
-        return replace(request, made_ms=UNSET) if _is_older(self.api) else request
-
     async def plan(self, request: RestoreRequest) -> RestorePlan:
-        return self.api.volumes.restore_plan(self._known(request))
+        return self.api.volumes.restore_plan(request)
 
     async def running(self) -> Iterable[WorkloadSpec]:
         return [item.spec for item in self.api.workloads.list().items if not is_over(item)]
@@ -198,5 +178,5 @@ class _Target:
     async def finish(self, request: RestoreRequest, images: Mapping[str, str]) -> tuple[ChangeView, ...]:
         for name, digest in images.items():
             self.api.images.push(ImageRequest(name=name, digest=digest))
-        (job,) = self.api.volumes.restore(self._known(request)).items
+        (job,) = self.api.volumes.restore(request).items
         return transfers.follow(self.api, self.reporter, job).changes

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 
 from swarmlet.client import wait
 from swarmlet.client.api import Api
-from swarmlet.client.deploy.ports import refuses_all
 from swarmlet.client.progress import (
     ChangeStatus,
     End,
@@ -173,7 +172,6 @@ class _Followed:
     def __init__(self, api: Api, told: ChangeView, *, is_deployed: bool) -> None:
         self._api = api
         self._is_deployed = is_deployed
-        self._is_silent = False
         self.told = told
         #: Whether its update could not go on at the last check.
         self.waits = False
@@ -185,10 +183,6 @@ class _Followed:
         """Whether a line of progress was printed."""
         return self._printed is not None
 
-    def _refuses_all(self, item: WorkloadView) -> bool:
-        self._is_silent = refuses_all(self._api, item, did_before=self._is_silent)
-        return self._is_silent
-
     def poll(
         self, item: WorkloadView, moment_s: float, reporter: Reporter, neighbours: Neighbours
     ) -> ChangeStatus | None:
@@ -197,7 +191,7 @@ class _Followed:
             self.told = replace(self.told, change=Change.CREATE)
         status = in_application(change_status(self.told, item), item, neighbours)
         if status.end is End.THROUGH and self._is_deployed and self.told.change is Change.UPDATE:
-            status = with_doubts(status, item, partial(self._refuses_all, item))
+            status = with_doubts(status, item)
         if status.end is None or self.waits != (status.end is End.WAITS):
             self._well_since = None
         self.waits = status.end is End.WAITS

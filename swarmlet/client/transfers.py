@@ -24,7 +24,6 @@ from swarmlet.model.backups import (
     TransferView,
 )
 from swarmlet.model.names import few
-from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.sizes import amount
 from swarmlet.model.views import WorkloadView
 
@@ -147,12 +146,12 @@ def warn_of_folders(items: Iterable[WorkloadView], reporter: Reporter) -> None:
 
 
 def begin_move(api: Api, node: str, workload: str = "", replica: int | None = None) -> TransferView | None:
-    """Begin a move as ``MoveRequest`` says; return ``None`` if it has no volumes, or this cluster cannot."""
+    """Begin a move as ``MoveRequest`` says; return ``None`` if it has no volumes, or the user may not."""
     request = MoveRequest(node=node, workload=workload, replica=replica)
     try:
         return next(iter(api.volumes.move(request).items), None)
     except SwarmletError as refusal:
-        if refusal.code != Code.OUTSIDE_THE_SCOPE and not lacks_route(refusal, "POST /v1/moves"):
+        if refusal.code != Code.OUTSIDE_THE_SCOPE:
             raise
         return None
 

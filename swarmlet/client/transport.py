@@ -15,10 +15,11 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from swarmlet import decoding
+from swarmlet import __version__, decoding
 from swarmlet.client.endpoints import Here, Way
 from swarmlet.client.http1 import SWITCHING, Answer, BrokenAnswerError, Connection, Payload
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error, usage_error
+from swarmlet.model import compatibility
 from swarmlet.model.responses import OTHERS, ErrorView
 
 T = TypeVar("T")
@@ -43,6 +44,12 @@ _ELSEWHERE = Code.NOT_THE_LEADER
 _UNSETTLED = Code.LEADER_CHANGED
 #: The refusal while other coordinators fetch files, which takes as long as their lines need.
 _FETCHING = Code.FILES_ON_THEIR_WAY
+
+
+class _Versioned(msgspec.Struct):
+    """The part of the cluster's view that every version has."""
+
+    version: str
 
 
 class Transport:
@@ -227,11 +234,11 @@ class Transport:
             failed.callback(connection.close)
             try:
                 response = self._send(connection, method, path, payload, headers)
-                refusal = _refusal(response.read()) if response.status >= 400 else None
+                body = response.read() if response.status >= 400 else None
             except _LOST as failure:
                 raise self._hung_up(failure) from failure
-            if refusal is not None:
-                raise refusal
+            if body is not None:
+                raise self._explain_refusal(method, path, response, body)
             failed.pop_all()
         return connection, response
 
@@ -256,8 +263,21 @@ class Transport:
             else:
                 connection.close()
         if response.status >= 400:
-            raise _refusal(body)
+            raise self._explain_refusal(method, path, response, body)
         return body
+
+    def _explain_refusal(self, method: str, path: str, response: Answer, body: bytes) -> SwarmletError:
+        """Return the error in a response; ``SWL-208`` if the coordinator is too old to check versions."""
+        refusal = _refusal(body)
+        is_checked = compatibility.PROTOCOL_HEADER.lower() in response.headers
+        if is_checked or refusal.code != Code.REQUEST_REFUSED or _with_version(method, path) == path:
+            return refusal
+        return compatibility.mismatch_error(
+            address=self.way.shown,
+            coordinator=self.get(_Versioned, "/v1/cluster").version,
+            peer=__version__,
+            step=compatibility.UPDATE_COORDINATOR,
+        )
 
     def _send(
         self,
@@ -272,7 +292,7 @@ class Transport:
             connection.connect()
         # The coordinator also answers a request that it refuses before the whole body arrived.
         with contextlib.suppress(BrokenPipeError):
-            connection.request(method, path, payload, {**headers, **self.way.headers})
+            connection.request(method, _with_version(method, path), payload, {**headers, **self.way.headers})
         response = connection.answer()
         self.way.store_addresses(response.headers.get(OTHERS.lower(), ""))
         return response
@@ -398,6 +418,15 @@ def _with_query(path: str, query: dict[str, str]) -> str:
     return f"{path}?{pairs}" if query else path
 
 
+def _with_version(method: str, target: str) -> str:
+    """Return the target of a request with this client's version, unless every version may send it."""
+    path, has_query, _ = target.partition("?")
+    if compatibility.is_for_every_version(method, path):
+        return target
+    named = f"{compatibility.CLIENT_PARAMETER}={compatibility.PROTOCOL}-{__version__}"
+    return f"{target}{'&' if has_query else '?'}{named}"
+
+
 def _quoted(text: str) -> str:
     if text.isascii() and text.replace("-", "").isalnum():
         return text
@@ -422,13 +451,4 @@ def _refusal(body: bytes) -> SwarmletError:
         return error(Code.INTERNAL, detail="the coordinator refused the request without giving a reason")
     if refusal.code not in CATALOGUE:
         return error(Code.INTERNAL, detail=f"{refusal.code}: {refusal.what}")
-    from swarmlet.model.old_reasons import lacks_field  # noqa: PLC0415 - only after a refusal
-
-    if refusal.code == Code.REQUEST_REFUSED and lacks_field(refusal.what):
-        # Commands send only fields of their own version.
-        hint = (
-            "update the coordinator first (docs/operate/upgrade.md), or remove the setting that needs that "
-            "field"
-        )
-        return error(refusal.code, **{**refusal.fields, "hint": hint})
     return error(refusal.code, **refusal.fields)

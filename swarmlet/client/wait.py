@@ -33,7 +33,7 @@ def until_placed(api: Api, item: WorkloadView, reporter: Reporter, limit_s: floa
         SwarmletError: ``SWL-500`` when no present node could take it, ``SWL-511`` after :data:`PLACE_S`,
             or after ``limit_s`` if that is longer.
     """
-    # Versions before 0.4.0 ignored the limit here, so a short one must not make their scripts fail.
+    # A short limit is meant for the run, and must not fail a workload that waits for a node.
     limit_s = max(PLACE_S, limit_s or 0)
     report_delay = delay_reporter(api, reporter)
     try:
@@ -137,7 +137,6 @@ def is_hopeless(item: WorkloadView) -> bool:
     """Return whether no replica runs, and no node accepts one at present."""
     if item.state is not WorkloadState.PENDING or not item.reason:
         return False
-    # A coordinator of an earlier version does not say what it waits for.
     never = item.waits_for not in {WaitsFor.ROOM, WaitsFor.NODE}
     return never and all(replica.state in TERMINAL for replica in item.assignments)
 

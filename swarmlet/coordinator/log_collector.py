@@ -15,7 +15,7 @@ from typing import Final
 from swarmlet.coordinator.log_store import AGENTS, LogStore, Mark
 from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError, Stream
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.model.features import EXPORTS, LINES
+from swarmlet.model.agent_facts import EXPORTS_LOGS
 from swarmlet.model.log_lines import AGENT, NOBODY, Line, Range, Reader, Seen, UnreadableError
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.states import TERMINAL
@@ -130,7 +130,7 @@ class LogCollector:
         nodes = {
             record.node_uid for record in self._cluster.of_workload(workload_id)
             if replica in {None, record.replica} and record.assignment_id not in self._finished
-            and LINES in self._cluster.features.get(record.node_uid, ())
+            and self._cluster.has_said_hello(record.node_uid)
         }  # fmt: skip
         lines: list[Line] = []
         results = await asyncio.gather(
@@ -177,13 +177,13 @@ class LogCollector:
                 continue
             for record in self._cluster.of_workload(workload.workload_id):
                 source = record.node_uid, workload.workload_id
-                has_lines = LINES in self._cluster.features.get(record.node_uid, ())
-                if has_lines and record.assignment_id not in self._finished and source not in self._tasks:
+                is_there = self._cluster.has_said_hello(record.node_uid)
+                if is_there and record.assignment_id not in self._finished and source not in self._tasks:
                     reading = self._read(*source, workload.spec.name, workload.spec.logs.keep_s)
                     self._tasks[source] = asyncio.create_task(reading)
-        for node_uid, features in self._cluster.features.items():
+        for node_uid, agent in self._cluster.agents.items():
             node, source = self._cluster.nodes.get(node_uid), (node_uid, AGENT)
-            if node is not None and EXPORTS in features and source not in self._tasks:
+            if node is not None and EXPORTS_LOGS in agent.facts and source not in self._tasks:
                 self._tasks[source] = asyncio.create_task(self._read(*source, node.name, AGENT_KEEP_S))
 
     def _update_readers(self) -> None:

@@ -67,6 +67,6 @@ async def _await_nodes(services: Services) -> None:
     cluster = services.cluster
     for _ in range(_RETURN_S):
         expected = (uid for uid, node in cluster.nodes.items() if node.state is NodeState.SUSPECT)
-        if all(uid in cluster.features for uid in expected):
+        if all(map(cluster.has_said_hello, expected)):
             return
         await asyncio.sleep(1)

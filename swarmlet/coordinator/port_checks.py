@@ -27,7 +27,7 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import PortTarget
-from swarmlet.model.features import MAPS_ROOT, NETWORK, STREAMS
+from swarmlet.model.agent_facts import MAPS_ROOT
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec, keeps_running, served_ports
@@ -245,14 +245,15 @@ class PortChecks:
 
     async def _closed(self, record: AssignmentRecord, known: _Ports) -> set[int | None] | None:
         """Try the ports that are not known to be open; return the closed ones, or ``None`` if it cannot."""
-        spec, features = self._spec_of(record), self._cluster.features.get(record.node_uid)
-        if features is None or not is_well(record, spec, self._cluster.nodes.get(record.node_uid)):
+        spec, agent = self._spec_of(record), self._cluster.agents.get(record.node_uid)
+        if agent is None or not is_well(record, spec, self._cluster.nodes.get(record.node_uid)):
             return None
         ports = _tried_ports(spec)
-        if not ports or STREAMS not in features:
-            listens = self._is_reported(record) if NETWORK in features else True
+        if not ports:
+            listens = self._is_reported(record)
             return None if listens is None else set() if listens else {None}
-        is_proxied = spec.kind.needs_engine and MAPS_ROOT in features  # else the program itself has accepted
+        # Without the proxy of a rootless engine, the program itself has accepted.
+        is_proxied = spec.kind.needs_engine and MAPS_ROOT in agent.facts
         for port in [port for port in ports[:_MOST_PORTS] if port not in known.open]:
             try:
                 async with (

@@ -21,7 +21,6 @@ from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.nodes.port_connections import Backend, PortConnections
-from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import proxy_node
 from swarmlet.coordinator.state.names import is_over, shown_name
@@ -165,7 +164,7 @@ class PortProxy:
             limit = self.connections.limit_of(node_uid)
             way = "run replicas on more nodes" if limit == MOST_CONNECTIONS else _MORE_ROOM
             name = self._cluster.called(node_uid)
-            holders.append((name, shares, limit or MOST_TO_PORTS, way if limit else "update its agent"))
+            holders.append((name, shares, limit, way))
         return [
             Note(
                 f"connections:{name}",

@@ -36,7 +36,6 @@ from swarmlet.coordinator.nodes.ephemeral_sweep import EphemeralSweep
 from swarmlet.coordinator.nodes.history_recorder import Recording
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.nodes.lease_events import Leases, longest_return_ms
-from swarmlet.coordinator.nodes.lease_grants import FORM as LONG_LEASES_FORM
 from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.members import Members, MembersParts
 from swarmlet.coordinator.nodes.node_states import NodeStates
@@ -66,11 +65,12 @@ from swarmlet.errors import Code, error
 from swarmlet.link import events as ev
 from swarmlet.link.engine import Link
 from swarmlet.link.local_nodes import is_here
-from swarmlet.link.messages import PROTOCOL_VERSION, Outranked, Settings
+from swarmlet.link.messages import Outranked, Settings
 from swarmlet.link.network_messages import ConnectWant
 from swarmlet.model import coordinator_paths
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.announcement import Announcement
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.notes import Note
 
 if TYPE_CHECKING:
@@ -135,7 +135,9 @@ class Wiring:
         )
         cluster.is_disk_full = (lambda: store.short_of_room) if group is None else group.watchdog.is_disk_full
         cluster.load_rest(snapshot.generations, snapshot.people)
-        self.state_writer = state_writer = StateWriter(store, cluster, tasks, RepeatCounter(snapshot.tried))
+        self.state_writer = state_writer = StateWriter(
+            store, cluster, tasks, RepeatCounter(snapshot.tried), group
+        )
         self.registry = registry = NodeStates(config.terms, self.return_ms)
         self.leaf = Leaf(keys.authority, keys.files, clock)
         self.link = Link(self._on_event)
@@ -159,8 +161,6 @@ class Wiring:
                 engine, cluster, state_writer, registry, self.enrollment, clock, self.content, config.terms
             )
         )
-        if group is not None:
-            self.members.grants.older_coordinator = partial(group.older_than, LONG_LEASES_FORM)
         mesh = MeshTerms(config.directory, snapshot.cluster.cluster_id, config.gossip_ms)
         peers = Peers(
             self.members.connections_by_node, self._connection, lambda uid: cluster.nodes[uid].state_reason
@@ -288,7 +288,7 @@ class Wiring:
             cluster_id=cluster.cluster_id,
             cluster_name=cluster.name,
             key=self.leaf.authority.pin.hex(),
-            protocol=PROTOCOL_VERSION,
+            protocol=PROTOCOL,
             port=parse_address(listening.bound[0]).port,
             endpoints=tuple(
                 endpoint for endpoint in listening.endpoints if not is_loopback(parse_address(endpoint).host)

@@ -34,8 +34,10 @@ from swarmlet.join import steps
 from swarmlet.join.failures import Failure, failure_of, given_up, refusal, unexpected
 from swarmlet.join.plan import Plan, Target
 from swarmlet.join.rounds import Rounds
-from swarmlet.link.messages import Admitted, Challenge, Refused, common_version
+from swarmlet.link.close_reasons import EARLIER_COORDINATOR
+from swarmlet.link.messages import Admitted, Challenge, Refused
 from swarmlet.link.shared_events import IllegalEventError
+from swarmlet.model.compatibility import may_direct
 from swarmlet.model.ephemeral import is_ephemeral_uid
 
 
@@ -300,8 +302,8 @@ class JoinMachine:
         return failure.fields.get("address") or failure.fields.get("host", "?")
 
     def _challenged(self, challenge: Challenge, wall_ms: int, now: float) -> list[ev.Action]:
-        if common_version(challenge) is None:
-            return self._give_up(ev.Closed("protocol-version", str(challenge.protocol)), now)
+        if not may_direct(challenge.newest):
+            return self._give_up(ev.Closed(EARLIER_COORDINATOR, challenge.version), now)
         if challenge.cluster_id != self._plan.cluster_id:
             return self._give_up(
                 unexpected("the server belongs to a different cluster with the same key"), now

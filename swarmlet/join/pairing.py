@@ -23,7 +23,9 @@ from swarmlet.join import steps as st
 from swarmlet.join.events import Closed
 from swarmlet.join.failures import failure_of, refusal, unexpected
 from swarmlet.link import messages as m
+from swarmlet.link.close_reasons import EARLIER_COORDINATOR
 from swarmlet.link.engine import Connection, ConnectionClosedError
+from swarmlet.model.compatibility import may_direct
 from swarmlet.model.pairing import RANDOM, Transcript, code_of, commitment
 from swarmlet.tokens.claims import Claims
 
@@ -223,8 +225,8 @@ class _Pairing:
                 raise self._failed(
                     ValueError(f"the server sent an unexpected {type(challenge).__name__} message")
                 )
-            if m.common_version(challenge) is None:
-                raise self._closed(Closed("protocol-version", str(challenge.protocol)))
+            if not may_direct(challenge.newest):
+                raise self._closed(Closed(EARLIER_COORDINATOR, challenge.version))
             yield _Session(connection, opened.exporter, challenge)
         finally:
             connection.close()

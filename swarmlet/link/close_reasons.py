@@ -10,7 +10,7 @@ import msgspec
 
 from swarmlet.errors import Code
 from swarmlet.link.events import keys_in
-from swarmlet.link.messages import PROTOCOL_VERSION
+from swarmlet.model.compatibility import THIS_PROGRAM, UPDATE_COORDINATOR, mismatch_error
 from swarmlet.model.text import printable
 
 
@@ -21,6 +21,9 @@ class Ending(msgspec.Struct, frozen=True):
     fields: dict[str, str]
     short: str
 
+
+#: The reason of an agent that turns away from a coordinator; the detail is the coordinator's version.
+EARLIER_COORDINATOR = "protocol-version"
 
 #: The most characters of a peer's text that are shown.
 _SHOWN = 300
@@ -61,9 +64,11 @@ def ending_of(reason: str, detail: str, address: str, *, in_use: bool = False) -
     distrusted = _distrusted(reason, detail, address)
     if distrusted is not None:
         return distrusted
-    if reason == "protocol-version":
-        fields = {"address": address, "theirs": detail, "ours": str(PROTOCOL_VERSION)}
-        return Ending(Code.PROTOCOL_VERSION, fields, f"the server uses protocol version {detail}")
+    if reason == EARLIER_COORDINATOR:
+        failure = mismatch_error(
+            address=address, coordinator=detail, peer=THIS_PROGRAM.version, step=UPDATE_COORDINATOR
+        )
+        return Ending(failure.code, failure.fields, f"the coordinator has the earlier version {detail}")
     if reason == "name-unresolved":
         host = address.rpartition(":")[0] or address
         return Ending(Code.NAME_UNRESOLVED, {"host": host, "detail": detail}, "cannot resolve the host name")

@@ -12,6 +12,7 @@ import msgspec
 
 from swarmlet.link import network_messages, stream_messages
 from swarmlet.model.cloud import Cloud
+from swarmlet.model.compatibility import UNNAMED_PROGRAM
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
@@ -19,11 +20,6 @@ from swarmlet.model.restores import Restore
 from swarmlet.model.updates import UpdateStatus
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Assignment, Observation
-
-#: The versions of the control protocol that this side supports: the newest grows only when a message changes
-#: its meaning, the oldest when no node or coordinator in use needs it any more (:func:`common_version`).
-PROTOCOL_VERSION = 1
-OLDEST_VERSION = 1
 
 #: The most assignments in a snapshot: the node keeps all parts in memory until the last one arrives.
 MOST_ASSIGNMENTS = 4096
@@ -40,9 +36,9 @@ class Challenge(Message, frozen=True, tag="challenge"):
     """The first message of every connection: the identity of the cluster, and its time.
 
     The connection is pinned TLS 1.3, so ``time_ms`` (Unix milliseconds) is authentic; ``seen`` is the peer's
-    address in the coordinator's view, for people behind NAT. ``protocol`` is the oldest version that the
-    coordinator supports, and the only one that ``c0fc4cf`` reads; ``newest`` is the newest (0: the
-    same). ``restore`` is the latest restore that the coordinator's data has been through.
+    address in the coordinator's view, for people behind NAT. ``newest`` is the coordinator's protocol number,
+    ``protocol`` the earliest one that it accepts of agents, and ``version`` its own version
+    (``model/compatibility.py``). ``restore`` is the latest restore that its data has been through.
     """
 
     protocol: int
@@ -52,6 +48,7 @@ class Challenge(Message, frozen=True, tag="challenge"):
     seen: str
     newest: int = 0
     restore: Restore | None = None
+    version: str = UNNAMED_PROGRAM.version
 
 
 class Vote(msgspec.Struct, frozen=True):
@@ -64,10 +61,10 @@ class Vote(msgspec.Struct, frozen=True):
 class Settings(msgspec.Struct, frozen=True):
     """The node's settings from its cluster. ``endpoints`` are ``host:port``, best first.
 
-    ``vote`` is only set for a node that votes and has this feature. ``root`` says whether containers may
-    begin as root; coordinators of earlier releases do not send it, which means no. ``restore`` is that
-    of the :class:`Challenge`: a node refuses the coordinators that it outranks. ``low_data`` is the reason
-    why the node is in that mode (``model/low_data.py``); the lease frame then has longer times than these.
+    ``vote`` is only set for a node that votes. ``root`` says whether containers may begin as root; missing
+    means no. ``restore`` is that of the :class:`Challenge`: a node refuses the coordinators that it outranks.
+    ``low_data`` is the reason why the node is in that mode (``model/low_data.py``); the lease frame then has
+    longer times than these.
     """
 
     cluster_id: str
@@ -128,7 +125,7 @@ class JoinRequest(Message, frozen=True, tag="join"):
     """Ask for admission: claims with their signature, a CSR, and proof of the token's one-use key (T4).
 
     ``boot_id`` and ``limits`` are those of :class:`Hello`; a device that sends them here changes nothing with
-    its first one. Agents of ``c0fc4cf`` do not send them.
+    its first one.
     """
 
     claims: bytes  # claims || signature, as in the token; never the seed
@@ -199,11 +196,10 @@ class PairApproved(Message, frozen=True, tag="pair-approved"):
 class Hello(Message, frozen=True, tag="hello"):
     """The first message of a member: its name and version, its boot, and its applied state.
 
-    ``protocol`` is the version for the rest of the connection: the newest that both support. ``observed``
-    lists the last observation of every assignment in the node's journal. ``features`` names the agent's
-    features beyond ``c0fc4cf`` (``model/features.py``), ``volumes`` lists the node's volumes.
-    ``updates`` says whether the agent takes updates from the cluster; older agents do not send it.
-    ``connections`` is the most streams to ports that it takes, ``low_data`` its wish for that mode; likewise.
+    ``protocol`` is the agent's protocol number. ``observed`` lists the last observation of every assignment
+    in the node's journal, ``facts`` what holds for the node (``model/agent_facts.py``), and ``volumes`` its
+    volumes. ``updates`` says whether the agent takes updates from the cluster. ``connections`` is the most
+    streams to ports that it takes, and ``low_data`` its wish for that mode.
     """
 
     protocol: int
@@ -214,7 +210,7 @@ class Hello(Message, frozen=True, tag="hello"):
     generation: int
     limits: dict[str, float] = msgspec.field(default_factory=dict)
     observed: tuple[Observation, ...] = ()
-    features: tuple[str, ...] = ()
+    facts: tuple[str, ...] = msgspec.field(default=(), name="features")
     volumes: tuple[Kept, ...] = ()
     updates: UpdateStatus | None = None
     connections: int = 0
@@ -261,8 +257,8 @@ class Outranked(Message, frozen=True, tag="outranked"):
 class Welcome(Message, frozen=True, tag="welcome"):
     """The coordinator accepted the member's :class:`Hello`; heartbeats may start, desired state follows.
 
-    ``network`` says that it knows the messages of ``network_messages.py``; those up to ``32b09f17`` do not.
-    ``nodes`` is the size of the cluster, by which a node paces its reconnects; 0 up to ``75a9d9a9``.
+    ``network`` is always true: without it an agent of 0.4.0 would close its service names and ports.
+    ``nodes`` is the size of the cluster, by which a node paces its reconnects.
     """
 
     name: str
@@ -278,10 +274,8 @@ class Desired(Message, frozen=True, tag="desired"):
     ``generation`` grows with every change; the node drops a message whose ``base`` is not the generation that
     it has applied, and requests a snapshot by :class:`Resync`. A snapshot too large for one frame comes in
     parts of one generation, in order: all but the last carry ``more``, and the node applies them together
-    when the last arrives. ``part`` counts them from 1, and a part 1 begins a new snapshot; ``part`` is 0 from
-    coordinators of ``c0fc4cf``. A change is always in one message, and may come between two parts: a
-    node with the feature ``parts`` applies the change and keeps the parts, a node without the feature drops
-    them.
+    when the last arrives. ``part`` counts them from 1, and a part 1 begins a new snapshot. A change is always
+    in one message, and may come between two parts: the node applies the change and keeps the parts.
     """
 
     generation: int
@@ -418,12 +412,6 @@ AnyMessage = (
 #: Messages that a node's mesh sends over its connection, and messages that it receives.
 MeshWord = MeshHello | MeshBody | MeshMeasured
 MeshAnswer = MeshGrant | MeshBody | MeshMeasure
-
-
-def common_version(challenge: Challenge) -> int | None:
-    """Return the newest version that a coordinator and this side support, or ``None`` when there is none."""
-    newest = min(PROTOCOL_VERSION, max(challenge.newest, challenge.protocol))
-    return newest if newest >= max(OLDEST_VERSION, challenge.protocol) else None
 
 
 _log = logging.getLogger(__name__)

@@ -1,4 +1,4 @@
-"""Control messages about names and ports on nodes, for agents with the feature ``network`` (ADR 43).
+"""Control messages about names and ports on nodes (ADR 43).
 
 The coordinator keeps a table of rows on each node that needs one, and the node reports what listens there.
 """

@@ -12,9 +12,9 @@ class Message(msgspec.Struct, frozen=True, tag_field="t", omit_defaults=True):
 class LogsOpen(Message, frozen=True, tag="logs-open"):
     """Coordinator to node: send the output of an assignment as data frames on ``stream``.
 
-    ``tail`` is the number of last lines to begin with (``None``: all stored lines). With ``lines``, for nodes
-    with that feature, each line has its time and replica (``model/log_lines.py``); ``assignment_id`` may then
-    be a workload's id, for all of its replicas on the node, and lines before ``since_ms`` are left out.
+    ``tail`` is the number of last lines to begin with (``None``: all stored lines). With ``lines``, each
+    line has its time and replica (``model/log_lines.py``); ``assignment_id`` may then be a workload's id, for
+    all of its replicas on the node, and lines before ``since_ms`` are left out.
     """
 
     stream: int
@@ -28,8 +28,7 @@ class LogsOpen(Message, frozen=True, tag="logs-open"):
 class StreamOpen(Message, frozen=True, tag="stream-open"):
     """Coordinator to node: connect ``stream`` to a target on the node, and report when it is connected.
 
-    For nodes with the feature ``streams``. Each side then grants credit and sends data, and an empty data
-    frame after its last data.
+    Each side then grants credit and sends data, and an empty data frame after its last data.
     """
 
     stream: int

@@ -1,7 +1,4 @@
-"""The targets on a node that the coordinator can connect a stream to. Values only.
-
-A node lists its supported kinds in its features (``model/features.py``); other kinds are never sent to it.
-"""
+"""The targets on a node that the coordinator can connect a stream to. Values only."""
 
 import enum
 
@@ -25,7 +22,7 @@ class PortTarget(StreamTarget, frozen=True, tag="port"):
         port: The port.
         visitor: The IPv4 address from which a container should see the connection.
         by_name: Whether another workload connects, to a port that the node has reported.
-        reusable: Whether the node may offer the stream for further connections. Older agents ignore it.
+        reusable: Whether the node may offer the stream for further connections.
     """
 
     assignment_id: str
@@ -157,13 +154,11 @@ class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
         workload: The name of its workload in the cluster.
         replica: Its number.
         tree: The path below which a transfer has each of its volumes, by name.
-        image: The image and the user of its containers, which an agent of 0.2.0 needs to read from Podman.
     """
 
     workload: str
     replica: int
     tree: str
-    image: WorkloadSpec | None = None
 
 
 class Passes(enum.StrEnum):
@@ -247,16 +242,12 @@ class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True):
-    """A backup in a folder, with the names of the earlier ones that were ``deleted`` or ``protected``.
-
-    Agents before 0.4.0 write backups that are not ``verified``.
-    """
+    """A backup in a folder, with the names of the earlier ones that were ``deleted`` or ``protected``."""
 
     path: str
     size: int
     deleted: tuple[str, ...] = ()
     protected: str = ""
-    verified: bool = False
 
 
 class FetchTarget(StreamTarget, frozen=True, tag="fetch-backup"):
@@ -312,9 +303,9 @@ class ProgressTarget(StreamTarget, frozen=True, tag="progress"):
 
 
 class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
-    """The newest backups in a lent ``folder``; the answer is the bytes of each by its name.
+    """The newest backups in a lent ``folder``; the answer has their bytes and whether they are verified.
 
-    With ``verified`` each is a pair of its bytes and whether it is verified; agents of 75a9d9a9 ignore that.
+    ``verified`` is always true: without it an agent of 0.4.0 would send only the bytes.
     """
 
     folder: str

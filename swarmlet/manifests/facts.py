@@ -59,11 +59,6 @@ class Facts(ComposeFacts, Protocol):
     """The same, with what only manifests of Kubernetes need."""
 
     @property
-    def version(self) -> str:
-        """The version of the coordinator, or of another one that answers and is older than 0.3.0."""
-        ...
-
-    @property
     def running(self) -> Sequence[WorkloadView]:
         """The workloads that have not ended."""
         ...

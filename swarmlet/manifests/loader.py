@@ -151,7 +151,7 @@ def _converted(project: Project, folder: Folder, without: Collection[str]) -> to
         root, unread = sources.resolved(converted.root, UploadList(folder))
         _, invalid = parse_workloads(root)
         faults = [*converted.faults, *unread, *invalid]
-        if not (project.leave_out([*faults, *project.unlent], without) or project.leave_out_lenient(faults)):
+        if not project.leave_out([*faults, *project.unlent], without):
             return converted
 
 

@@ -95,18 +95,12 @@ class Explained(Protocol):
 
     @property
     def cause(self) -> Cause | msgspec.UnsetType:
-        """Its cause; versions before 0.4.0 sent and stored none."""
+        """Its cause."""
 
 
 def cause_of(item: Explained) -> Cause:
-    """Return the cause of a reason, also of one that an older version wrote."""
-    if not item.reason:
-        return NO_CAUSE
-    if item.cause is not msgspec.UNSET:
-        return item.cause
-    from swarmlet.model.old_reasons import read_cause  # noqa: PLC0415 - only with older versions
-
-    return read_cause(item.reason)
+    """Return the cause of a reason; one that was stored before 0.4.0 has none."""
+    return item.cause if item.reason and item.cause is not msgspec.UNSET else NO_CAUSE
 
 
 def of_error(failure: SwarmletError) -> Cause:

@@ -26,7 +26,7 @@ def same_device(one: Profile, other: Profile) -> bool | None:
     """Return whether two profiles with the same fingerprint are of one device.
 
     Returns:
-        ``None`` when the profiles have too few marks, as those of older agents do.
+        ``None`` when the profiles have too few marks, as those that an early release stored.
     """
     if all((profile.hardware.device_type or "").startswith(_NUMBERED_CHIPS) for profile in (one, other)):
         return True

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from swarmlet.model.agent_facts import CLOSED_TO_SERVICE, CLOSED_TO_USER
 from swarmlet.model.engines import OPEN_TO_SERVICE
-from swarmlet.model.features import CLOSED_TO_SERVICE, CLOSED_TO_USER
 
 #: Allows a node what ``--allow docker`` of a join token does.
 GRANT: Final = "stratoswarm nodes grant {name} --allow docker,root"
@@ -27,15 +27,15 @@ class UnusedEngine(NamedTuple):
     fix: str
 
 
-def unused_engine(*, answers: bool, is_allowed: bool, features: Collection[str]) -> UnusedEngine | None:
+def unused_engine(*, answers: bool, is_allowed: bool, facts: Collection[str]) -> UnusedEngine | None:
     """Return what keeps a node from its container engine; ``None`` if it uses one, or has none.
 
     Args:
         answers: Whether the engine answers the agent.
         is_allowed: Whether the cluster may run containers on the node.
-        features: The features that the agent reported.
+        facts: The facts that the agent reported.
     """
-    on_node = next((fix for feature, fix in _ON_NODE.items() if feature in features), "")
+    on_node = next((fix for fact, fix in _ON_NODE.items() if fact in facts), "")
     if is_allowed:
         return (
             UnusedEngine("the node's agent has no permission to use the container engine", on_node)

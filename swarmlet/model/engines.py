@@ -68,7 +68,7 @@ class EngineReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         maps_root: Whether it gives containers another root than the machine's.
         architecture: The architecture of its containers, named as a node's; empty when it is unknown.
         is_old: Whether one answers that is too old to be used.
-        closed: A name of ``features.CLOSED_ENGINES`` if there is one that the agent's user may not use.
+        closed: A name of ``agent_facts.CLOSED_ENGINES`` if there is one that the agent's user may not use.
         privileged: Whether the node's owner allows privileged containers.
     """
 

@@ -79,7 +79,7 @@ class PodNetwork(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         services: The Services that select it.
         external_names: The host to which each ``ExternalName`` of its namespace leads.
         service_links: Whether it gets the variables of its namespace's Services.
-        as_before: Whether it keeps the names and variables that ``32b09f17`` gave it, and so runs on.
+        as_before: Whether it keeps the names and variables that it had without service addresses.
     """
 
     services: Annotated[tuple[Service, ...], limits(max_length=MOST_SERVICES)] = ()

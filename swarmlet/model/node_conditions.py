@@ -135,7 +135,7 @@ def plain(names: Iterable[str]) -> tuple[str, ...]:
 
 
 def current(reported: tuple[str, ...], health: int, disk_free: int | None) -> tuple[str, ...]:
-    """Return the ailments of a node by its last report and heartbeat; ``c0fc4cf`` sends no report.
+    """Return the ailments of a node by its last report and heartbeat, which may be the newer one.
 
     Args:
         reported: The ailments in its last report.

@@ -108,7 +108,7 @@ class Profile(msgspec.Struct, frozen=True, gc=False):
     marks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     python: Interpreter | None = None
     python_closed: str | msgspec.UnsetType = msgspec.UNSET
-    #: The third number of the version of ``python``; agents before 0.4.0 send none.
+    #: The third number of the version of ``python``.
     python_patch: int | msgspec.UnsetType = msgspec.UNSET
     gpus: tuple[Gpu, ...] | msgspec.UnsetType = msgspec.UNSET
     devices: tuple[Lent, ...] = ()

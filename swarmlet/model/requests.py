@@ -178,8 +178,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     ``app_volumes`` names the volumes that belong to the whole application, as those of a Compose project do:
     they keep their data when the workloads that mount them are renamed or removed.
 
-    ``compose`` says that the workloads come from a Compose file. What an earlier release made of the same
-    file then counts as unchanged, and old agents get what they know. ``unquoted`` names, by workload, the
+    ``compose`` says that the workloads come from a Compose file. ``unquoted`` names, by workload, the
     variables that the file has as numbers or truth values: new ones get Compose's spelling.
 
     The workloads that ``idle`` names get no replicas; those that have some already stay as they are.

@@ -684,7 +684,7 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     image_health: ImageHealth | None = None
 
     def for_node(self) -> "Together":
-        """Return it without the fields that came after ``32b09f17``; they are not sent in specifications."""
+        """Return it without the fields that nodes get in an assignment, and not in its specification."""
         return msgspec.structs.replace(self, restart_with=(), image_health=None)
 
 

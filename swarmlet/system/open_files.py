@@ -11,7 +11,7 @@ from typing import Final
 _RESERVED: Final = 512
 #: Bytes of the machine's memory for each connection, with its buffers here and in the kernel.
 _BYTES_EACH: Final = 100_000
-#: With so many, one port has the 240 connections that an agent of ``32b09f17`` takes.
+#: The fewest connections that a machine takes; one port can have 240 of them.
 _LEAST: Final = 270
 
 

@@ -38,8 +38,8 @@ class Offer(Message, frozen=True, tag="offer"):
 class Have(Message, frozen=True, tag="have"):
     """The digests of the chunks that the receiver has, sorted and joined.
 
-    A receiver of 0.2.0 is not ``exact``: it knows no holes, attributes, sockets or devices. One that
-    ``takes_labels`` knows those of :func:`label_of` in the place of digests.
+    ``exact`` and ``takes_labels`` are always true: without them an agent of 0.4.0 would send no holes,
+    sockets or devices, and no labels (:func:`label_of`).
     """
 
     digests: bytes
@@ -57,7 +57,7 @@ class Have(Message, frozen=True, tag="have"):
 class Chunk(Message, frozen=True, tag="chunk"):
     """A part of a file. A receiver stores it under ``digest``, and compares the two when it uses it.
 
-    Senders before 0.4.0 name no digest.
+    Chunks outside a tree have no digest.
     """
 
     data: bytes

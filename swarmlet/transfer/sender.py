@@ -10,12 +10,10 @@ from typing import IO, Final
 from msgspec.structs import replace
 
 from swarmlet.transfer.channel import Channel
-from swarmlet.transfer.holes import with_zeros
 from swarmlet.transfer.messages import (
     CHUNK,
     Chunk,
     Done,
-    EntryKind,
     Have,
     Offer,
     Stored,
@@ -30,7 +28,6 @@ from swarmlet.transfer.tree_reader import Item, Stamp
 
 #: Smaller files are read again in each pass: remembering them would take more memory than it saves time.
 _REMEMBERED_BYTES: Final = 32 * 1024
-_NEWER_KINDS: Final = frozenset({EntryKind.SOCKET, EntryKind.CHARACTER_DEVICE, EntryKind.BLOCK_DEVICE})
 
 
 class Sender:
@@ -69,14 +66,14 @@ class Sender:
 
     def send_ahead(self, items: Iterable[Item]) -> None:
         """Send the content of a tree that may still change."""
-        for item in self._known_to_receiver(items):
+        for item in items:
             self._send_content(item)
 
     def send_tree(self, tree: Tree, items: Iterable[Item], origin: str = "") -> None:
         """Send a tree with its content; ``origin`` names one that never changes, which needs no hashing."""
-        self._origin = origin if self._have.takes_labels else ""
+        self._origin = origin
         self._write(packed(tree))
-        for item in self._known_to_receiver(items):
+        for item in items:
             self._write(packed(replace(item.entry, chunks=self._send_content(item))))
 
     @contextlib.contextmanager
@@ -99,9 +96,6 @@ class Sender:
         """Return when the receiver has stored everything; ``whole`` says that all trees were listed."""
         self._channel.send(packed(Done(whole)))
         self._channel.expect(Stored)
-
-    def _known_to_receiver(self, items: Iterable[Item]) -> Iterable[Item]:
-        return items if self._have.exact else _for_older_receiver(items)
 
     def _send_content(self, item: Item) -> bytes:
         """Send the chunks of a file that the receiver lacks; return the digests of all."""
@@ -132,15 +126,3 @@ class Sender:
 
 def _is_zeros(data: bytes) -> bool:
     return len(data) == CHUNK and not any(data[:64]) and data.count(0) == CHUNK
-
-
-def _for_older_receiver(items: Iterable[Item]) -> Iterator[Item]:
-    """Yield entries as a receiver of 0.2.0 takes them: holes as zeros, and no sockets or devices."""
-    left_out = set[bytes]()
-    for entry, content, stamp in items:
-        if entry.kind in _NEWER_KINDS or (entry.kind is EntryKind.HARD_LINK and entry.link in left_out):
-            left_out.add(entry.path)
-        elif entry.holes and content is not None:
-            yield Item(replace(entry, holes=None), partial(with_zeros, entry, content()), stamp)
-        else:
-            yield Item(entry, content, stamp)

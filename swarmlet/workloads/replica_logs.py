@@ -98,8 +98,6 @@ class ReplicaLogs:
     async def text(self, assignment_id: str, ended: Ended, wanted: Range) -> AsyncGenerator[bytes, None]:
         """Yield the output of an assignment unchanged, as soon as it comes, also unfinished lines.
 
-        Coordinators of the first release (``c0fc4cf``) read output in this form alone.
-
         Raises:
             SwarmletError: On the first step: ``SWL-504`` when the assignment is not here, ``SWL-513`` when it
                 ended and its output went with the agent before this one, or to make room.

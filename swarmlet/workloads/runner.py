@@ -549,7 +549,6 @@ def _note_of(run: Run, *, is_checked: bool) -> tuple[str, Cause]:
     cause = Cause(is_warning=True) if run.is_warning else NO_CAUSE
     if is_checked or not run.image_check:
         return run.note, cause
-    # Older coordinators look for the first two words.
     reason = "; ".join(filter(None, ("health check of its image has not passed yet", run.note)))
     return reason, replace(cause, kind=CauseKind.CHECK_PENDING)
 

@@ -313,7 +313,7 @@ class Supervisor:
         if self._main is not None:
             try:
                 async with asyncio.timeout(5.0):
-                    await self._committer.settle()
+                    await self._committer.flush()
                     await self.logs.save(self._replicas.values())
             except (SwarmletError, TimeoutError) as failure:
                 logger.warning("failed to save the list of workloads (the journal) at shutdown: %s", failure)

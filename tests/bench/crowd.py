@@ -23,6 +23,7 @@ from swarmlet.join import events as ev
 from swarmlet.join.machine import JoinMachine
 from swarmlet.join.plan import Plan
 from swarmlet.link import messages as m
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.profile import Profile
 
 _BATCH = 2048
@@ -282,7 +283,7 @@ class Crowd:
 
     @staticmethod
     def _hello(device: Device) -> m.Hello:
-        return m.Hello(m.PROTOCOL_VERSION, __version__, "bench", device.name, device.profile, 0)
+        return m.Hello(PROTOCOL, __version__, "bench", device.name, device.profile, 0)
 
     def _closed(self, device: Device, reason: str, detail: str) -> None:
         if device.phase == "joining":

@@ -20,7 +20,7 @@ from swarmlet.client.uploads import bring_open
 from swarmlet.link import messages as m
 from swarmlet.link.engine import WINDOW
 from swarmlet.link.stream_messages import ContentNone, ContentWant, StreamClose, StreamOpen, StreamOpened
-from swarmlet.model.features import names
+from swarmlet.model.compatibility import PROTOCOL
 from tests.bench import cluster
 from tests.bench.crowd import Crowd, Device
 from tests.bench.measure import Figure, Plan, spread
@@ -80,7 +80,7 @@ class _Fetching(Crowd):
 
     @staticmethod
     def _hello(device: Device) -> m.Hello:
-        return m.Hello(m.PROTOCOL_VERSION, "bench", "bench", device.name, device.profile, 0, features=names())
+        return m.Hello(PROTOCOL, "bench", "bench", device.name, device.profile, 0)
 
 
 def figures(plan: Plan) -> Iterator[Figure]:

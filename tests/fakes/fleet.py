@@ -10,14 +10,13 @@ from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews, PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.model import features
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout, begun
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import RestartPolicy
-from tests.fakes.records import CLUSTER, assignment, node, profile, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, workload
 
 #: Commands whose replicas end at once, and never pass a health check.
 CRASHES, SICK = ("crash",), ("sick",)
@@ -39,7 +38,7 @@ class Fleet:
         self.stopped: list[AssignmentRecord] = []
         self._wake_ms: dict[str, float] = {}
         for name in names:
-            self.cluster.put_features(f"uid-{name}", features.names())
+            self.cluster.put_agent(f"uid-{name}", AGENT)
             self.cluster.put_node(
                 node(name, profile=profile(name, engine="docker"), capabilities=("docker",))
             )

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import aiohttp
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.link import messages as m
 from swarmlet.link.engine import Connection, Link
+from swarmlet.model.compatibility import PROTOCOL
 from tests.fakes.records import profile
 
 WAIT_S = 10.0
@@ -91,7 +92,7 @@ class Joiner:
             token.proof(csr, opened.exporter),
             self.name,
             profile(self.name),
-            "0.1.0",
+            __version__,
             **given,
         )
         await connection.send(request)
@@ -119,8 +120,8 @@ class Joiner:
         await connection.opened(WAIT_S)
         await expect(connection, m.Challenge)
         fields = {
-            "protocol": 1,
-            "version": "0.1.0",
+            "protocol": PROTOCOL,
+            "version": __version__,
             "boot_id": "b",
             "name": self.name,
             "profile": profile(self.name),

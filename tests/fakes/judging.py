@@ -18,13 +18,12 @@ from swarmlet.coordinator.scheduling.successors import Successors
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.model import features
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec
-from tests.fakes.records import CLUSTER, assignment, node
+from tests.fakes.records import AGENT, CLUSTER, assignment, node
 
 
 class EveryNode:
@@ -55,7 +54,7 @@ class EveryNode:
             if row.state in PAST:
                 continue
             health = self._cluster.health.get(uid, Health.OK)
-            facts = facts_of(row, health, self._cluster.features.get(uid, ()))
+            facts = facts_of(row, health, self._cluster.agent_of(uid))
             refusal = refuse(self._demand, row, facts, self.usage[uid])
             if refusal is not None:
                 self.refused[row.name] = refusal
@@ -86,7 +85,7 @@ def summarise(refused: Mapping[str, NodeRefusal]) -> str:
 def planner_view(row: WorkloadRecord, record: AssignmentRecord, at_ms: int) -> Now:
     """What the planner sees of a workload with one replica on the only node."""
     made = ClusterState(CLUSTER)
-    made.put_features("uid-n", features.names())
+    made.put_agent("uid-n", AGENT)
     made.load([node()], [row], [record])
     pool = NodePool(made.groups, made.nodes, made.loads)
     return Successors(made, pool, Applications(made, pool), PlanContext(at_ms)).observed(row)

@@ -12,13 +12,12 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link.network_messages import NetworkReport
-from swarmlet.model import features
 from swarmlet.model.network_spec import PodNetwork, Service, ServicePort
 from swarmlet.model.people import Granted, PrincipalKind, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import Kind
-from tests.fakes.records import CLUSTER, assignment, node, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, workload
 from tests.fakes.waiting import DEADLINE_S
 
 LAB = "room=lab"
@@ -58,7 +57,7 @@ class Named:
     def node(self, name: str, **given: Any) -> bool:
         """Add or change a node; return whether that is news for the tables."""
         self.cluster.put_node(node(name, **{"node_uid": name, "seen": "192.0.2.1"} | given))
-        self.cluster.put_features(name, features.names())
+        self.cluster.put_agent(name, AGENT)
         return self.state.follow(Result(nodes=(name,)))
 
     def run(self, row: WorkloadRecord, *nodes: str, ports: tuple[int, ...] = (80,)) -> None:

@@ -6,6 +6,8 @@ from typing import Any
 
 import msgspec
 
+from swarmlet import __version__
+from swarmlet.model.agent_facts import PERMISSIONS, Agent
 from swarmlet.model.gpus import Gpu
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
@@ -14,6 +16,8 @@ from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
 
 CLUSTER = ClusterRecord("00" * 16, "test", b"root", b"intermediate", {}, 0)
+#: An agent of this version whose owner allows everything.
+AGENT = Agent(PERMISSIONS)
 
 
 def profile(
@@ -50,7 +54,7 @@ def node(name: str = "n", **given: Any) -> NodeRecord:
         "capabilities": (),
         "labels": {},
         "limits": {},
-        "version": "0.1.0",
+        "version": __version__,
         "boot_id": "boot",
         "seen": "127.0.0.1:1",
         "joined_ms": 0,

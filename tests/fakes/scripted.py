@@ -20,6 +20,7 @@ from swarmlet import _native
 from swarmlet.link import messages as m
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Closed, Event, Frame, Lease, Opened
+from swarmlet.model.compatibility import PROTOCOL
 from tests.fakes.pki import CLIENT, HOUR, Authority, _name, now, now_ms
 
 T = TypeVar("T")
@@ -131,7 +132,7 @@ class Scripted:
 
     def challenge(self, **changes: Any) -> m.Challenge:
         fields = {
-            "protocol": m.PROTOCOL_VERSION, "cluster_id": self.authority.cluster_id, "cluster_name": "home",
+            "protocol": 1, "newest": PROTOCOL, "cluster_id": self.authority.cluster_id, "cluster_name": "home",
             "time_ms": self.time_ms(), "seen": "127.0.0.1",
         }  # fmt: skip
         return m.Challenge(**(fields | changes))

@@ -24,7 +24,7 @@ _APP = "lib/swarmlet/app.zip"
 FAULTS = {
     "crashes": "import os; os._exit(3)",
     "hangs": "import signal; signal.pause()",
-    "cannot connect": "import swarmlet.link.messages as m; m.PROTOCOL_VERSION = m.OLDEST_VERSION = 99",
+    "cannot connect": "import swarmlet.model.compatibility as c; c.PROTOCOL = 99",
     "crashes later": (
         "import os, threading, swarmlet.updates.parent as p; tell = p.Parent.connected;"
         " p.Parent.connected = lambda self: (tell(self), threading.Timer(1, os.abort).start())"

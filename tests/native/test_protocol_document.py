@@ -10,6 +10,7 @@ import pytest
 
 from swarmlet import _native as native
 from swarmlet.link import messages, voting
+from swarmlet.model.compatibility import PROTOCOL
 
 DOCUMENT = (Path(__file__).parents[2] / "docs/develop/protocol.md").read_text(encoding="utf-8")
 
@@ -39,4 +40,4 @@ def test_every_frame_kind_has_its_row(name: str) -> None:
 
 def test_limits_are_those_of_the_code() -> None:
     assert f"0 to {native.MAX_PAYLOAD:,}" in DOCUMENT
-    assert f"Version {messages.PROTOCOL_VERSION}." in DOCUMENT
+    assert f"Version {PROTOCOL}." in DOCUMENT

@@ -27,7 +27,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link import messages as m
 from swarmlet.model.membership import NodeState
 from tests.fakes.conservation import audit_counts
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.sim.clockwork import Clockwork, Wire
 
 #: The databases of the current test, which ``conftest.py`` closes after it.
@@ -244,8 +244,8 @@ class Brain:
         if self._objects(voice):
             return
         voice.phase = advance(voice.phase, hello)
-        self.cluster.put_features(uid, hello.features)
-        voice.dispatch.greeted(hello.generation, hello.features)
+        self.cluster.put_agent(uid, AGENT)
+        voice.dispatch.greeted(hello.generation)
         taken = self._report(uid, hello.observed)
         older = self.voices.get(uid)
         if older is not None:

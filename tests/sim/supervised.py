@@ -7,7 +7,6 @@ import selectors
 from pathlib import Path
 
 from swarmlet.link import messages as m
-from swarmlet.model import features
 from swarmlet.model.workload import Kind
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.limits import Limits
@@ -92,7 +91,7 @@ class SupervisedNode:
         self._wire = wire
         hello = m.Hello(
             1, "0", "boot", self.name, profile(self.name), self.supervisor.generation,
-            observed=self.supervisor.observations(), features=features.names(),
+            observed=self.supervisor.observations(),
         )  # fmt: skip
         self.brain.hello(
             self.uid, wire, hello, lambda said: wire.send(lambda: self._inbox.put_nowait(said), up=False)

@@ -169,9 +169,7 @@ class Learn(msgspec.Struct, frozen=True):
 
 
 class SayHello(msgspec.Struct, frozen=True):
-    """Send this node's ``Hello``, in this version of the protocol."""
-
-    protocol: int
+    """Send this node's ``Hello``."""
 
 
 class Send(msgspec.Struct, frozen=True):
@@ -185,7 +183,6 @@ class Ready(msgspec.Struct, frozen=True):
 
     name: str
     settings: Settings
-    has_network: bool = False
 
 
 class Settle(msgspec.Struct, frozen=True):

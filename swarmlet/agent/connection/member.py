@@ -23,9 +23,10 @@ from swarmlet.agent.connection.session_loop import REPLACED, Conversation
 from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import Clock
 from swarmlet.errors import CATALOGUE, Code, SwarmletError, error
-from swarmlet.link.close_reasons import ending_of
+from swarmlet.link.close_reasons import EARLIER_COORDINATOR, ending_of
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import MeshWord
+from swarmlet.model.compatibility import THIS_PROGRAM, mismatch_error
 from swarmlet.model.restores import Copied, has_moved
 from swarmlet.model.text import printable
 from swarmlet.model.volumes import latest
@@ -179,7 +180,7 @@ class Member:
                 nodes=self._cluster_size if is_cheap else 0,
             )
             self._report(end, wait_s)
-            if lasted_s or end.outcome in _UNWANTED or end.reason == "refused":
+            if lasted_s or end.outcome in _UNWANTED or end.reason in {"refused", EARLIER_COORDINATOR}:
                 self._lookout.answered()
             else:
                 self._lookout.missed(now)
@@ -335,6 +336,11 @@ def _refusal(end: ev.End, address: str) -> SwarmletError:
         key: printable(text, 300) for key, text in end.told.items() if key in {"detail", "means", "name"}
     }
     code = fields.get("means", end.detail)
+    if code == Code.PROTOCOL_VERSION:
+        told = {key: printable(end.told.get(key, ""), 300) for key in ("theirs", "instead")}
+        return mismatch_error(
+            address=address, coordinator=told["theirs"], peer=THIS_PROGRAM.version, step=told["instead"]
+        )
     if code in _EXPLAINED and fields.get("detail"):
         return error(code, detail=fields["detail"], name=fields.get("name", "NAME"))
     return error(

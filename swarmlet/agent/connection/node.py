@@ -32,7 +32,6 @@ from swarmlet.identity.rotation import renewal_is_due
 from swarmlet.identity.store import Credentials, Vault
 from swarmlet.link.engine import MOST_CONNECTIONS, Connection, Link
 from swarmlet.link.messages import (
-    PROTOCOL_VERSION,
     Hello,
     MeshAnswer,
     MeshHello,
@@ -43,8 +42,9 @@ from swarmlet.link.metadata_block import can_bar
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import UpdateTarget
 from swarmlet.mesh.gossip import Gossiping
-from swarmlet.model import features, low_data
+from swarmlet.model import agent_facts, low_data
 from swarmlet.model.cloud import Cloud
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.devices import Lent
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
@@ -232,14 +232,8 @@ class Node:
         if self._workloads is None:  # the node only leaves
             raise RuntimeError("the node has no workloads to speak for")
         groups, updater = batches(self._workloads.observations()), self.updater
-        own_features = features.names(
-            guarded=not dies_with_container(has_waiter=updater is not None and updater.parent.waits),
-            opens=bool(self._dialer.config.host_ports),
-            apart=can_bar(),
-            exports=self._dialer.config.log_export == "cluster",
-        )
         return Hello(
-            protocol=PROTOCOL_VERSION,
+            protocol=PROTOCOL,
             version=__version__,
             boot_id=self._device.boot_id,
             name=self._device.profile.node_id,
@@ -249,12 +243,23 @@ class Node:
             generation=self._workloads.generation,
             limits=self._dialer.config.limits(),
             observed=groups[0] if groups else (),
-            features=features.with_engine_flags(own_features, self.engine.report),
+            facts=tuple(sorted(self._find_facts())),
             volumes=latest(self._workloads.kept_volumes()),
             updates=None if updater is None else updater.status(),
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
             low_data=self.low_data_wish,
         )
+
+    def _find_facts(self) -> frozenset[str]:
+        """Return the facts about this node that the coordinator needs to place workloads."""
+        config, has_waiter = self._dialer.config, self.updater is not None and self.updater.parent.waits
+        holds = {
+            agent_facts.UNGUARDED: dies_with_container(has_waiter=has_waiter),
+            agent_facts.HOST_PORTS: bool(config.host_ports),
+            agent_facts.APART: can_bar(),
+            agent_facts.EXPORTS_LOGS: config.log_export == "cluster",
+        }
+        return agent_facts.apply_engine_facts([fact for fact in holds if holds[fact]], self.engine.report)
 
     def welcomed(self, name: str, settings: Settings) -> None:
         """Record the welcome and its settings; new settings are saved soon."""

@@ -32,6 +32,7 @@ from swarmlet.agent.connection import events as ev
 from swarmlet.agent.connection.batches import batches
 from swarmlet.agent.connection.snapshot_parts import Pieces
 from swarmlet.errors import Code
+from swarmlet.link.close_reasons import EARLIER_COORDINATOR
 from swarmlet.link.messages import (
     Challenge,
     Desired,
@@ -48,7 +49,6 @@ from swarmlet.link.messages import (
     RenewRequest,
     Resync,
     Welcome,
-    common_version,
 )
 from swarmlet.link.network_messages import ConnectRefused, NetworkRows
 from swarmlet.link.shared_events import IllegalEventError
@@ -63,6 +63,7 @@ from swarmlet.link.stream_messages import (
 )
 from swarmlet.link.stream_targets import ConnectionTarget
 from swarmlet.model.cloud import Cloud
+from swarmlet.model.compatibility import may_direct
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.restores import Restore, outranks
@@ -263,22 +264,16 @@ class Session:
                 f"the server sent an unexpected {type(message).__name__} message at the"
                 " start of the handshake"
             )
-        protocol = common_version(message)
-        if protocol is None or message.cluster_id != self._cluster_id:
-            problem = (
-                f"the server uses protocol version {message.protocol}"
-                if protocol is None
-                else "the server belongs to a different cluster"
-            )
-            return self._broken(problem)
+        if message.cluster_id != self._cluster_id:
+            return self._broken("the server belongs to a different cluster")
         if outranks(self._restore, message.restore):
             return self._end(ev.Outcome.LOST, OUTRANKED, "", hangup=True)
         if message.restore is not None and self._has_moved(message.restore):
             self.displaced_by = message.restore
             return self._end(ev.Outcome.DISPLACED, "displaced", "", hangup=True)
-        return self._greet(message, protocol)
+        return self._greet(message)
 
-    def _greet(self, message: Challenge, protocol: int) -> list[ev.Action]:
+    def _greet(self, message: Challenge) -> list[ev.Action]:
         learn = ev.Learn(message.time_ms)
         if message.time_ms >= self._not_after_ms:
             self.state = State.RENEWING
@@ -286,8 +281,10 @@ class Session:
             return [learn, ev.RequestRenewal(), ev.SetTimer(REPLY_S)]
         if self._leaving:  # no hello is needed: a node that leaves accepts no workloads
             return [learn, *self._say_leave()]
+        if not may_direct(message.newest):  # the node may still renew its certificate there, and leave
+            return [learn, *self._end(ev.Outcome.LOST, EARLIER_COORDINATOR, message.version, hangup=True)]
         self.state = State.GREETED
-        return [learn, ev.SayHello(protocol), ev.SetTimer(REPLY_S)]
+        return [learn, ev.SayHello(), ev.SetTimer(REPLY_S)]
 
     def _take_welcome(self, message: object) -> list[ev.Action]:
         if isinstance(message, Refused):
@@ -305,7 +302,7 @@ class Session:
         actions: list[ev.Action] = [
             ev.SetTimer(None),
             ev.Learn(message.time_ms),
-            ev.Ready(message.name, message.settings, message.network),
+            ev.Ready(message.name, message.settings),
             ev.Flush(),
         ]
         return actions + (self._say_leave() if self._leaving else [])

@@ -176,8 +176,8 @@ class Conversation:
         match action:
             case ev.Send(message):
                 await self._send_frame(KIND_CONTROL, 0, encode(message))
-            case ev.SayHello(protocol):
-                hello = msgspec.structs.replace(self._node.hello(), protocol=protocol)
+            case ev.SayHello():
+                hello = self._node.hello()
                 self._session.volumes, self._session.engine = hello.volumes, self._node.engine.report
                 self._session.cloud = hello.profile.cloud
                 self._session.low_data_wish = hello.low_data or ""
@@ -205,12 +205,12 @@ class Conversation:
                 self._deadline = None if seconds is None else asyncio.get_running_loop().time() + seconds
             case ev.Learn(time_ms):
                 self._node.learn(time_ms)
-            case ev.Ready(name, settings, has_network):
+            case ev.Ready(name, settings):
                 if self.replaces is not None:
                     self.replaces.close()
                 self._node.welcomed(name, settings)
                 self._greet_mesh()
-                self._greet_network(is_known=has_network)
+                self._greet_network()
             case ev.MeshTold() | ev.NetworkTold():
                 self._pass_on(action)
             case ev.Flush():
@@ -228,13 +228,8 @@ class Conversation:
         elif self.takes_work:
             self._workloads.network.get().handle(told.message)
 
-    def _greet_network(self, *, is_known: bool) -> None:
-        if is_known:
-            self._workloads.network.connected(
-                lambda message: self._send_frame(KIND_CONTROL, 0, encode(message))
-            )
-        elif self.takes_work:  # this coordinator would never end a row
-            self._workloads.network.clear()
+    def _greet_network(self) -> None:
+        self._workloads.network.connected(lambda message: self._send_frame(KIND_CONTROL, 0, encode(message)))
 
     def _greet_mesh(self) -> None:
         self._mesh.clear()

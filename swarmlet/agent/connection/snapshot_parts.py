@@ -24,7 +24,7 @@ class Pieces:
         if part.part == 1 or (self._held and self._held[0].generation != part.generation):
             self._held.clear()
         self._held.append(part)
-        if part.part not in {0, len(self._held)}:
+        if part.part != len(self._held):
             raise ValueError("a part of the coordinator's list of workloads is missing")
         if sum(len(piece.assignments) for piece in self._held) > MOST_ASSIGNMENTS:
             raise ValueError(f"the coordinator sent more than {MOST_ASSIGNMENTS} replicas for this node")

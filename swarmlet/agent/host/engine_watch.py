@@ -22,8 +22,8 @@ from swarmlet.agent.threads import detached
 from swarmlet.config.drop_privileges import engine_socket
 from swarmlet.hardware import engine
 from swarmlet.hardware.engine import EngineView, Lack
+from swarmlet.model.agent_facts import CLOSED_TO_SERVICE, CLOSED_TO_USER
 from swarmlet.model.engines import PODMAN_SOCKET, UPDATE_ENGINE, EngineReport, untested
-from swarmlet.model.features import CLOSED_TO_SERVICE, CLOSED_TO_USER
 from swarmlet.system.capabilities import own_unit
 from swarmlet.system.privilege import Socket, lacking, lacking_in_unit
 
@@ -106,7 +106,7 @@ def _why_unusable(view: EngineView, paths: tuple[str, ...]) -> str:
 
 
 def _closed_to(view: EngineView, paths: tuple[str, ...]) -> str:
-    """Return the feature that says who may not use this machine's engine, or an empty text."""
+    """Return the fact that says who may not use this machine's engine, or an empty text."""
     if view.version is not None or not _closed_socket(view, paths, engine_socket(paths)):
         return ""
     return CLOSED_TO_SERVICE if own_unit() == "swarmlet" else CLOSED_TO_USER

@@ -58,9 +58,7 @@ def audit(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not log.intact:
         render.warn(f"the audit log was altered or damaged: {log.broken}")
         return Exit.FAILED
-    # Scripts look for either sentence: the first is that of 83b5fb21, the second that of c0fc4cf.
     render.say("the audit log is intact")
-    render.say("the audit chain is intact")
     return Exit.DONE
 
 

@@ -9,7 +9,6 @@ from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.errors import Exit, SwarmletError
-from swarmlet.model.old_reasons import lacks_route
 
 
 def add_status(parser: Parser) -> None:
@@ -58,7 +57,7 @@ def _problems(api: Api) -> str:
     try:
         count = len(api.cluster.problems().items)
     except SwarmletError as failure:
-        return "" if lacks_route(failure, "GET") else f"unknown: {failure.what}"
+        return f"unknown: {failure.what}"
     return f"{count}; to list them, run  stratoswarm problems" if count else "none"
 
 

@@ -86,7 +86,9 @@ def ui(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for option in ("role", "name", "expires"):
         if getattr(args, option):
             raise usage_error(f"--{option} needs --link", "stratoswarm ui --link")
-    cluster = api.cluster.get()  # a failure is printed here, not in the browser
+    # A failure is printed here, not in the browser. These pages also need a coordinator of their own version.
+    api.users.me()
+    cluster = api.cluster.get()
     with _listener(args.port) as listener:
         render.say(f"serving the dashboard of {cluster.name}; press Ctrl+C to stop")
         asyncio.run(_serve(listener, api, render, is_opened=not args.no_browser))

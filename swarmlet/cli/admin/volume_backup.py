@@ -17,7 +17,6 @@ from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.backup_layout import protection_warning
 from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, refuse_updated
 from swarmlet.model.names import few
-from swarmlet.model.old_reasons import lacks_field
 from swarmlet.model.sizes import amount
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.basis import backup_staging
@@ -85,17 +84,8 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.warn(protection_warning(protected))
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
-    _record(api, args.app, plan.now_ms)
+    api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms, verified=True))
     return Exit.DONE
-
-
-def _record(api: Api, app: str, made_ms: int) -> None:
-    try:
-        api.volumes.record_backup(app, BackedUpRequest(made_ms=made_ms, verified=True))
-    except SwarmletError as refusal:
-        if not lacks_field(refusal.what):
-            raise
-        api.volumes.record_backup(app, BackedUpRequest(made_ms=made_ms))
 
 
 def _refuse_contradictions(args: argparse.Namespace) -> None:

@@ -160,7 +160,7 @@ def _settings_of(pid: int, directory: str) -> Given:
     """Return the settings of a running agent. It hides its environment from its own user, so it is asked."""
     try:
         told = msgspec.convert(send_command(directory, Command("settings"), _ANSWER_S), dict[str, str])
-    except SwarmletError:  # it is still starting, or of an earlier release
+    except SwarmletError:  # it is still starting
         return at_boot.of_process(NODE, pid)
     config_file = told.pop("--config", None)
     return Given(told, config_file)

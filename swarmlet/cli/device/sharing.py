@@ -173,10 +173,6 @@ def _in_effect(config: Config) -> Sharing:
     try:
         return msgspec.convert(send_command(config.data_dir, Command("sharing"), _ANSWER_S), Sharing)
     except SwarmletError as failure:
-        if failure.code == Code.USAGE:
-            raise usage_error(
-                "the running agent is too old for this command", "update the agent, or restart it"
-            ) from None
         if failure.code != Code.AGENT_NOT_RUNNING:
             raise
         return sharing.in_effect(config)

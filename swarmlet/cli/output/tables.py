@@ -68,13 +68,10 @@ def nodes(items: Sequence[NodeRow | NodeView], *, wide: bool) -> Table:
 
 def status_of(node: NodeRow | NodeView) -> str:
     """Return a node's state, with its availability, its health problems, and its state among its peers."""
-    from swarmlet.model.health import Health  # noqa: PLC0415 - ``ps`` does without
     from swarmlet.model.low_data import LONG_LEASE  # noqa: PLC0415
-    from swarmlet.model.node_conditions import current  # noqa: PLC0415
 
     words: list[str] = [node.state, *([] if node.availability == "active" else [node.availability])]
-    health = Health[node.health.upper()] if node.health else Health.OK
-    words += current(node.ailments, health, node.disk_free)  # coordinators of ``c0fc4cf`` name none
+    words += node.ailments
     if node.mesh is not None and node.mesh.note:
         words.append("alive" if node.mesh.state == "alive" else "no-udp")
     if LONG_LEASE in node.labels and node.state not in {"left", "revoked"}:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypeVar
 
 from swarmlet.client.transport import Joined, Routes, part, query_of
-from swarmlet.errors import Code, SwarmletError
 
 if TYPE_CHECKING:
     from swarmlet.model.requests import (
@@ -35,9 +34,6 @@ def _view() -> type[WorkloadView]:
 class WorkloadsRoutes(Routes):
     """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
 
-    #: False once the coordinator has refused to wait, as those of ``c0fc4cf`` and ``32b09f17`` do.
-    _can_wait = True
-
     def list(self, *, ended: bool = False) -> WorkloadList:
         """Return the workloads, newest first; those that have ``ended`` only if asked for."""
         from swarmlet.model.views import WorkloadList  # noqa: PLC0415 - as in _view
@@ -50,15 +46,7 @@ class WorkloadsRoutes(Routes):
 
     def get(self, ref: str, *, wait: Goal | None = None) -> WorkloadView:
         """Return a workload with its replicas; ``wait`` gives it up to half a second to reach that goal."""
-        path = f"/v1/workloads/{part(ref)}"
-        if wait is not None and self._can_wait:
-            try:
-                return self._transport.get(_view(), path, wait=wait)
-            except SwarmletError as refusal:
-                if refusal.code != Code.REQUEST_REFUSED:
-                    raise
-                self._can_wait = False
-        return self._transport.get(_view(), path)
+        return self._transport.get(_view(), f"/v1/workloads/{part(ref)}", **query_of(wait=wait))
 
     def submit(self, request: SubmitRequest) -> WorkloadView:
         """Start a workload."""

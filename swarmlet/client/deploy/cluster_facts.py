@@ -11,8 +11,7 @@ from typing import Any
 
 from swarmlet.client import wait
 from swarmlet.client.api import Api
-from swarmlet.client.applications import NO_OBJECTS
-from swarmlet.errors import NotFoundError, RefusedError, SwarmletError
+from swarmlet.errors import Code, NotFoundError, RefusedError, SwarmletError
 from swarmlet.manifests.facts import removed_owners
 from swarmlet.model.folder_list import FolderView
 from swarmlet.model.views import NodeView, WorkloadView
@@ -27,16 +26,6 @@ class ClusterFacts:
         self._removed: dict[str, list[WorkloadView]] = {}
         #: False once the coordinator has refused to list objects of Kubernetes.
         self.stores_objects = True
-
-    @cached_property
-    def version(self) -> str:
-        from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS  # noqa: PLC0415 - for manifests
-
-        try:
-            versions = {item.version for item in self._api.coordinators.list().items if item.answers}
-        except SwarmletError:  # the user may not ask
-            versions = set()
-        return min(versions & EARLIER_VERSIONS, default="") or self._api.cluster.get().version
 
     @cached_property
     def nodes(self) -> Sequence[NodeView]:
@@ -90,7 +79,7 @@ class ClusterFacts:
         try:
             return self._api.objects.list(namespace, prune=prune).items if self.stores_objects else ()
         except SwarmletError as refusal:
-            if refusal.code not in NO_OBJECTS:
+            if refusal.code != Code.OUTSIDE_THE_SCOPE:
                 raise
             self.stores_objects = False
             return ()

@@ -16,7 +16,7 @@ from swarmlet.model.deployment_view import Change, DeploymentView
 def keep(api: Api, source: Source, bundle: Bundle, views: Iterable[DeploymentView]) -> None:
     """Save the files for each app, or for each workload without one.
 
-    A refusal is no failure of the deployment: older coordinators and restricted users cannot save files, and
+    A refusal is no failure of the deployment: restricted users cannot save files, and
     the dashboard says so when an app has none.
     """
     with contextlib.suppress(SwarmletError, ValueError):  # also for a text that cannot be encoded

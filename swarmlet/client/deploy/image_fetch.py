@@ -16,7 +16,6 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
-from swarmlet.model.old_reasons import lacks_route
 from swarmlet.model.pulls import Arriving, FetchLine, Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
@@ -25,7 +24,6 @@ from swarmlet.system import portable
 _TIMES: Final = {**cron.WORDS, "off": ""}
 #: Seconds between two lines about one image.
 _LINE_S: Final = 5.0
-_ROUTE: Final = "POST /v1/deployments/images"
 
 
 def with_options(request: DeployRequest, options: DeployOptions) -> DeployRequest:
@@ -82,9 +80,6 @@ def fetch(
 ) -> tuple[Finding, ...] | None:
     """Wait until nodes have the images of a request, and return what tags mean; nothing changes meanwhile.
 
-    Returns:
-        ``None`` if the coordinator is too old for that, and no pull is asked for.
-
     Raises:
         SwarmletError: ``SWL-529`` an image cannot be used, ``SWL-545`` after ``limit_s``.
     """
@@ -93,10 +88,6 @@ def fetch(
         last = riding(lambda: _follow(api, request, reporter, began, limit_s), reporter.say)()
     except KeyboardInterrupt:
         reporter.say("nothing was deployed")
-        raise
-    except SwarmletError as failure:
-        if lacks_route(failure, _ROUTE) and not request.pull:  # 83b5fb21
-            return None
         raise
     for warning in last.warnings:
         reporter.warn(warning)
@@ -110,7 +101,7 @@ def missing_images(api: Api, request: DeployRequest, reporter: Reporter, limit_s
             riding(lambda: _follow(api, request, reporter, time.monotonic(), limit_s), reporter.say)().missing
         )
     except SwarmletError as failure:
-        if failure.code != Code.IMAGES_UNUSABLE and not lacks_route(failure, _ROUTE):
+        if failure.code != Code.IMAGES_UNUSABLE:
             raise
         return set(failure.fields.get("missing", "").split())
 

@@ -273,7 +273,7 @@ def _without_interpreter(groups: list[InterpreterView], asked: Requirements) -> 
         )
         hint = (
             "exclude those nodes with constraints, or run a container;  agents report their machine's glibc "
-            "since version 0.3.0, unless they run in a container"
+            "unless they run in a container"
         )
     else:
         known = ", ".join(sorted(_build_versions(groups[0])))

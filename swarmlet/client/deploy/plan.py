@@ -16,21 +16,11 @@ from swarmlet.client.deploy import folder_volumes, image_fetch, kept_secrets, po
 from swarmlet.client.deploy.options import DeployOptions, checked
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
-from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.errors import Exit
 from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
-from swarmlet.model.exact_starts import losses, with_restarts, without_options
-from swarmlet.model.file_volumes import (
-    listed_paths,
-    why_not_kept,
-    why_unlisted,
-    with_plain_files,
-    without_listings,
-    written_files,
-)
 from swarmlet.model.names import few
-from swarmlet.model.requests import DeployRequest, Placing
-from swarmlet.model.workload import host_access, without_start_details
+from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
@@ -40,11 +30,6 @@ if TYPE_CHECKING:
     from swarmlet.client.deploy.reader import Source
     from swarmlet.client.docker.adoption import Adoption
     from swarmlet.manifests.bundle import Bundle
-
-_OLD_ORDER = (
-    "this coordinator is too old to fully support  depends_on:  it applies the order only at the first "
-    "start, and ignores the health checks of images. To update it:  stratoswarm cluster update"
-)
 
 #: Follows the changes of an adopted project, and returns whether they ended well.
 Follow = Callable[[Iterable[ChangeView]], Exit]
@@ -117,12 +102,10 @@ def plan(
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
 
         request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy, reporter)
-    request, adoption = _for_coordinator(api, _with_host_access(api, request, options), reporter), None
+    request, adoption = replace(request, privileged=options.privileged or UNSET), None
     if warning := image_fetch.other_night(request, options):
         reporter.warn(warning)
     if node is not None:
-        if not request.compose:
-            raise usage_error("the coordinator is too old for --in-place", "stratoswarm cluster update")
         request = node.checked(request, uploads.folder)
     if options.adopt:
         from swarmlet.client.docker.adoption import Adoption  # noqa: PLC0415 - once for each application
@@ -231,100 +214,6 @@ def _prepared(plan: Plan, request: DeployRequest) -> DeployRequest:
 
 def _with_kinds(api: Api, request: DeployRequest) -> DeployRequest:
     return with_kinds(request, lambda: api.nodes.list().items)
-
-
-def _is_known(api: Api, probe: DeployRequest) -> bool:
-    """Return whether the coordinator knows the fields of an empty dry run."""
-    try:
-        api.deployments.apply(probe)
-    except SwarmletError as refusal:
-        if refusal.code != Code.REQUEST_REFUSED:
-            raise
-        return False
-    return True
-
-
-def _with_host_access(api: Api, request: DeployRequest, options: DeployOptions) -> DeployRequest:
-    """Return a request with ``--privileged``, and without the fields that a coordinator of 0.3.0 lacks.
-
-    Raises:
-        SwarmletError: ``SWL-400``: it is privileged, and the coordinator is too old for that.
-    """
-    older = tuple(map(without_start_details, request.workloads))
-    is_privileged = any(map(host_access, older))
-    if not is_privileged and older == request.workloads:
-        return request
-    if _is_known(api, DeployRequest(workloads=(), dry_run=True, privileged=False)):
-        return replace(request, privileged=options.privileged or UNSET)
-    if request.copies:
-        raise usage_error(
-            "the coordinator is too old to copy volumes into folders", "stratoswarm cluster update"
-        )
-    if is_privileged:
-        raise usage_error("the coordinator is too old for privileged apps", "stratoswarm cluster update")
-    return replace(request, workloads=older)
-
-
-def _for_coordinator(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
-    """Return a request without the fields that a coordinator of ``32b09f17`` lacks, if it is one."""
-    if request.compose or any(workload.domains for workload in request.workloads):
-        probe = DeployRequest(workloads=(), dry_run=True, compose=request.compose or Placing.FITTING)
-        if not _is_known(api, probe):
-            request = _without_domains(request)
-            for workload in filter(written_files, request.workloads):
-                reporter.warn(why_not_kept(workload.name or "", written_files(workload)))
-            for workload in filter(listed_paths, request.workloads):
-                reporter.warn(why_unlisted(workload.name or "", listed_paths(workload)))
-            stored = api.workloads.list(ended=True).items
-            files = {
-                item.spec.own_name: item.spec.files for item in stored[::-1] if item.spec.app == request.app
-            }
-            plain = (
-                with_plain_files(without_listings(item), files.get(item.name or "", ()))
-                for item in request.workloads
-            )
-            if any(item.together and item.together.after for item in request.workloads):
-                reporter.warn(_OLD_ORDER)
-            known = (
-                replace(item, together=item.together and item.together.for_node(), spread_by=UNSET)
-                for item in plain
-            )
-            return _with_old_starts(api, replace(request, compose=UNSET, workloads=tuple(known)), reporter)
-    return request
-
-
-def _without_domains(request: DeployRequest) -> DeployRequest:
-    """Return a request without the domains that labels imply, for a coordinator of ``32b09f17``.
-
-    Raises:
-        SwarmletError: ``SWL-400`` if the file asks for a domain itself.
-    """
-    domains = (domain for workload in request.workloads for domain in workload.domains or ())
-    if names := sorted({domain.name for domain in domains if not domain.implied}):
-        detail = f"the coordinator is too old for domains, but the file uses {few(names, 5)}"
-        raise usage_error(detail, "stratoswarm cluster update")
-    return replace(request, workloads=tuple(replace(item, domains=UNSET) for item in request.workloads))
-
-
-def _with_old_starts(api: Api, request: DeployRequest, reporter: Reporter) -> DeployRequest:
-    """Return a request whose services start as ``32b09f17`` can, where all ``sysctls`` need a permission."""
-    workloads = [with_restarts(without_options(replace(item, names=UNSET))) for item in request.workloads]
-    if any(item.names for item in request.workloads):
-        reporter.warn("this coordinator is too old for service names across nodes or apps: update it")
-    has_sysctls = any(item.container and item.container.sysctls for item in workloads)
-    if has_sysctls and not any("net-admin" in node.capabilities for node in api.nodes.list().items):
-        workloads = [
-            replace(item, container=item.container and replace(item.container, sysctls={}))
-            for item in workloads
-        ]
-    for warning in losses(zip(request.workloads, workloads, strict=True)):
-        reporter.warn(warning)
-    if names := sorted({name for names in (request.unquoted or {}).values() for name in names}):
-        reporter.warn(
-            f"{few(names, 5)}: this older coordinator keeps unquoted values as written, while Docker "
-            "Compose would turn True into true"
-        )
-    return replace(request, workloads=tuple(workloads), unquoted=UNSET)
 
 
 def _bring(plan: Plan, request: DeployRequest) -> DeployRequest:

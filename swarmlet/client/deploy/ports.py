@@ -14,11 +14,10 @@ from msgspec.structs import replace
 from swarmlet.client.api import Api
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.address import parse_address
 from swarmlet.model.deployment_view import Change, ChangeView, ExposureKind
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
-from swarmlet.model.unserved_ports import closed_ports, on_nodes, reached_at
+from swarmlet.model.unserved_ports import closed_ports, on_nodes
 from swarmlet.model.views import DomainState, DomainView, WorkloadView
 from swarmlet.model.workload import ends_by_itself, served_ports
 
@@ -59,9 +58,8 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
             f"the agent on the coordinator's machine released its port for {item.name}; the agent's local "
             f"API moved to 127.0.0.1:{item.agent_moved_to}"
         )
-    # A coordinator of 83b5fb21 does not name the addresses.
-    if is_new and (addresses := item.reached or reached_at(item.spec.ports, item.unserved, _hosts(api))):
-        reporter.say(f"{item.name} {about_addresses(item, addresses)}")
+    if is_new and item.reached:
+        reporter.say(f"{item.name} {about_addresses(item, item.reached)}")
     if is_new and item.network and item.network.node_ports:
         reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}")
     if item.unserved:
@@ -122,10 +120,6 @@ def _opened(api: Api, workload_id: str) -> WorkloadView:
         if (is_tried and not item.unserved) or time.monotonic() >= until:
             return item
         time.sleep(_PAUSE_S)
-
-
-def _hosts(api: Api) -> list[str]:
-    return [parse_address(text).host for text in api.cluster.get().endpoints]
 
 
 # ---- before a deployment
@@ -195,16 +189,6 @@ def _targets(items: Iterable[WorkloadView]) -> list[_Target]:
     return list(dict.fromkeys(targets))
 
 
-def refuses_all(api: Api, item: WorkloadView, *, did_before: bool) -> bool:
-    """Return whether a workload has published TCP ports, and listens on none of them.
-
-    If it ``did_before``, any failure counts: its container may just have ended.
-    """
-    targets = _targets([item])
-    reasons = _closed(api, targets, for_any_reason=did_before).values()
-    return bool(targets) and sum(did_before or why == _REFUSED for why in reasons) == len(targets)
-
-
 def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter) -> None:
     """Warn of published TCP ports behind which nothing accepts connections within a few seconds."""
     until = time.monotonic() + _LISTEN_S
@@ -223,7 +207,7 @@ def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter)
             reporter.warn(f"{ports} of {name} cannot be reached: {why}")
 
 
-def _closed(api: Api, targets: Sequence[_Target], *, for_any_reason: bool = False) -> dict[_Target, str]:
+def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:
     """Return the ports that accept no connection, with the reasons; none where the user may not try."""
     closed: dict[_Target, str] = {}
     with contextlib.ExitStack() as stack:
@@ -233,7 +217,7 @@ def _closed(api: Api, targets: Sequence[_Target], *, for_any_reason: bool = Fals
             try:
                 connection, greeting = api.workloads.port(target.workload_id, **query)
             except SwarmletError as failure:
-                if for_any_reason or failure.code == Code.PORT_CLOSED:
+                if failure.code == Code.PORT_CLOSED:
                     closed[target] = str(failure.fields.get("detail", _REFUSED))
                 continue
             stack.enter_context(connection)

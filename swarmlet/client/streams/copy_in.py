@@ -43,8 +43,6 @@ def archive(sources: Iterable[tuple[str, str]], left_out: list[str]) -> Iterator
         else:
             folder, prefix = path.rstrip("/"), f"{name}/" if name else ""
             pending += [(f"{folder}/{entry}", prefix + entry, False) for entry in reversed(inside)]
-    # Agents of earlier releases end at the first pipe, or link that leads out of the folder.
-    last.sort(key=lambda one: (one.isfifo() or one.linkname.startswith("/"), ".." in one.linkname))
     yield from map(_header, last)
     yield bytes(2 * tarfile.BLOCKSIZE)
 

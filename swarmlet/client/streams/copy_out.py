@@ -125,7 +125,7 @@ def _is_inside(path: Path, top: Path) -> bool:
 
 
 def _refuse_link(source: Source, member: tarfile.TarInfo) -> None:
-    """Refuse the link that agents of earlier releases send in the place of the file that it leads to."""
+    """Refuse a link that comes in the place of the file: it could lead anywhere on this machine."""
     end = posixpath.normpath(posixpath.join(posixpath.dirname(source.path), member.linkname))
     hint = f"copy the link's target instead:  stratoswarm cp {shlex.quote(f'{source.name}:{end}')} ."
     detail = f"it is a link to {member.linkname}"

@@ -84,20 +84,6 @@ def follow_lines(
     yield from _patiently(read_once, say, str, most_s)
 
 
-def in_parts(read: Open) -> Open:
-    """Return a function that opens lines as ``read`` does, and gets unfinished ones without delay."""
-
-    def read_parts(**query: str) -> Iterator[bytes]:
-        try:
-            yield from read(**query, parts="true")
-        except SwarmletError as failure:
-            if failure.code != Code.REQUEST_REFUSED:
-                raise
-            yield from read(**query)  # a coordinator of ``83b5fb21`` refuses the parameter
-
-    return read_parts
-
-
 def _patiently(
     read_once: Callable[[bool], Iterator[T]],
     say: Callable[[str], None],

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
+from swarmlet.coordinator.api.client_versions import check_client
 from swarmlet.coordinator.api.routes import MAX_KEY, SAFE, Route
 from swarmlet.coordinator.control.access import name_checks, references
 from swarmlet.coordinator.control.access.roles import Access, Role
@@ -20,6 +21,7 @@ from swarmlet.coordinator.http.raw_body import Tap
 from swarmlet.coordinator.http.request_body import read_body
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests import body as bodies
+from swarmlet.model.compatibility import CLIENT_PARAMETER
 
 #: What a restricted user was refused, by the start of the route: one command may call several.
 _ACTIONS: Final = {
@@ -40,12 +42,14 @@ async def authorized_call(
 
     Raises:
         SwarmletError: ``SWL-701``, ``SWL-706``, ``SWL-716``: it is not allowed. ``SWL-608``: it is malformed.
+            ``SWL-208``: its client has another version.
     """
+    check_client(request)
     refusal = access.refusal(route.role, exec=route.exec, part=route.part)
     if refusal is not None:
         action = _ACTIONS.get(route.path.split("/")[2]) if refusal.code == Code.OUTSIDE_THE_SCOPE else None
         raise error(refusal.code, **refusal.fields, action=action) if action else refusal
-    unknown = sorted(set(request.query).difference(route.query))
+    unknown = sorted(set(request.query).difference(route.query, (CLIENT_PARAMETER,)))
     if unknown:
         known = ", ".join(sorted(route.query)) or "none"
         raise invalid_request(f"unknown parameter {unknown[0][:40]!r}", f"known: {known}")

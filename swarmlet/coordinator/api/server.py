@@ -20,6 +20,7 @@ from aiohttp.typedefs import Middleware
 
 from swarmlet.coordinator.api import live
 from swarmlet.coordinator.api.authorization import authorized_call
+from swarmlet.coordinator.api.client_versions import add_protocol_header
 from swarmlet.coordinator.api.live import Boards, Live
 from swarmlet.coordinator.api.routes import AUTHORITY, ROUTES, Route
 from swarmlet.coordinator.control.access.roles import Access, Role
@@ -62,6 +63,7 @@ def application(
         middlewares: Check every request, and may refuse it with the catalogue's error.
     """
     app = web.Application(client_max_size=MAX_BODY, middlewares=[_with_catalogue_errors, *middlewares])
+    app.on_response_prepare.append(add_protocol_header)
     boards, sections = Boards(), Sections(services)
     for route in (*ROUTES, *more):
         app.router.add_route(route.method, route.path, _endpoint(route, sections, boards, gate))

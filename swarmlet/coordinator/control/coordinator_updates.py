@@ -6,7 +6,7 @@ from functools import partial
 
 from swarmlet.coordinator.control import coordinators
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.store.update_commands import FORM, UpdateCoordinator
+from swarmlet.coordinator.store.update_commands import UpdateCoordinator
 from swarmlet.errors import Code, error
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest, obstacle
 from swarmlet.model.coordinators import OF_NODES
@@ -54,8 +54,6 @@ async def _allow_restart(context: Context, name: str, request: ProgramRequest, n
         raise error(Code.NODE_UPDATE_UNDER_WAY, version=nodes.version)
     if detail := obstacle(now, name):
         raise error(Code.COORDINATOR_NEEDED, name=name, detail=detail)
-    if services.group is not None:
-        await services.group.prepare(FORM, ())
     await context.writer.apply(
         UpdateCoordinator(
             at_ms=services.clock.wall_ms(),

@@ -15,8 +15,6 @@ from swarmlet.model.views import DomainList
 if TYPE_CHECKING:
     from swarmlet.coordinator.views.domains import Domains
 
-#: The first format of the database with the domain of the dashboard.
-_DASHBOARD_FORM: Final = 21
 _EXAMPLE: Final = "stratoswarm ui --domain dashboard.example.com"
 
 
@@ -39,8 +37,6 @@ async def set_dashboard(context: Context, request: DashboardRequest) -> DomainLi
         SwarmletError: ``SWL-608``: the name is invalid or taken, or domains are off. ``SWL-736``.
     """
     services = context.services
-    if services.group is not None:
-        await services.group.prepare(_DASHBOARD_FORM, ())
     name = request.domain and _free_name(services, request.domain)
     await context.writer.apply(
         SetDashboardDomain(at_ms=context.now_ms(), actor=context.actor, key=context.key, name=name)

@@ -71,12 +71,6 @@ class Group(Protocol):
     def listed(self) -> CoordinatorList:
         """Return all members."""
 
-    async def older_than(self, form: int) -> str:
-        """Return the name of a coordinator that answers and lacks a database format; else nothing."""
-
-    async def prepare(self, form: int, digests: Iterable[str]) -> None:
-        """Return once the others know the commands of a database format, and enough have these files."""
-
     async def let_vote(self, name: str, cluster: ClusterState, clock: Clock) -> None:
         """Let a node vote without being a coordinator."""
 

@@ -19,7 +19,6 @@ from swarmlet.coordinator.joining.node_replacement import naming
 from swarmlet.coordinator.joining.token_claims import capability
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import node_replacement
 from swarmlet.coordinator.store.commands import (
     AllowHardware,
     LabelNode,
@@ -268,7 +267,6 @@ async def rename(context: Context, ref: str, name: str) -> RenamedView:
     if not is_node_name(name):
         detail = f"{name!r} is not a valid node name: use lowercase letters, digits and inner hyphens"
         raise invalid_request(detail, f"stratoswarm nodes rename {node.name} {to_node_name(name) or 'NAME'}")
-    await require_format(context)
     await context.writer.apply(
         RenameNode(
             at_ms=services.clock.wall_ms(),
@@ -283,9 +281,3 @@ async def rename(context: Context, ref: str, name: str) -> RenamedView:
     services.members.resettle(node.node_uid)
     workloads = naming(services.cluster, node, replace(node, name=name))
     return RenamedView(node_uid=node.node_uid, name=name, was=node.name, workloads=tuple(workloads))
-
-
-async def require_format(context: Context) -> None:
-    """Refuse while another coordinator would apply the command differently."""
-    if context.services.group is not None:
-        await context.services.group.prepare(node_replacement.FORM, ())

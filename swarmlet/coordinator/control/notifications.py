@@ -41,8 +41,6 @@ async def put(context: Context, name: str, request: ReceiverRequest) -> Receiver
     if checked.failure:
         hint = "use a URL such as ntfys://ntfy.sh/TOPIC; https://appriseit.com/services lists all formats"
         raise invalid_request(checked.failure, hint)
-    if services.group is not None:
-        await services.group.prepare(receivers.FORM, ())
     await context.writer.apply(
         SetReceiver(
             at_ms=context.now_ms(),

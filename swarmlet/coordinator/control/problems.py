@@ -51,8 +51,6 @@ async def dismiss(context: Context, problem_id: str, *, undo: bool) -> ProblemLi
     if found is None:
         detail = f"there is no problem with the id {problem_id[:40]!r}; it may already be resolved"
         raise invalid_request(detail, "stratoswarm problems --all")
-    if context.services.group is not None:
-        await context.services.group.prepare(dismissals.FORM, ())
     await context.writer.apply(
         DismissProblem(
             at_ms=context.now_ms(),
@@ -113,10 +111,12 @@ async def survey(context: Context) -> Survey:
     found: list[_Found] = [
         _with_address(_with_data(context, one), known) for row in rows for one in symptoms.of_node(row)
     ]
+    agent_of = context.services.cluster.agent_of
+    found += (one for row in rows for one in symptoms.of_agent(row, agent_of(row.node_uid)))
     found += map(symptoms.of_note, await context.services.notes())
     found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
-    return Survey([_as_dismissed(one, dismissed) for one in found] if dismissed else found, rows, dismissed)
+    return Survey(found, rows, dismissed)
 
 
 def _with_data(context: Context, one: symptoms.Symptom) -> symptoms.Symptom:
@@ -150,13 +150,6 @@ def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Sympto
         next_step=f"on the node, set  SWARM_CLUSTER={known.address}  and restart the agent",
         has_data=False,
     )
-
-
-def _as_dismissed(one: _Found, dismissed: Mapping[str, dismissals.Dismissal]) -> _Found:
-    """Return a symptom under the key with which an older version has dismissed it, if one has."""
-    if isinstance(one, symptoms.Symptom) and one.old_key in dismissed:
-        return one._replace(key=one.old_key)
-    return one
 
 
 async def _of_workloads(context: Context) -> list[_Found]:

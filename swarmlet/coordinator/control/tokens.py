@@ -10,12 +10,10 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup, paging
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
-from swarmlet.coordinator.control.nodes import require_format
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.node_replacement import consequences, inheriting
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.apply import ephemeral_nodes
 from swarmlet.coordinator.store.commands import (
     RevokeToken,
 )
@@ -40,10 +38,6 @@ from swarmlet.model.views import (
 async def mint(context: Context, request: MintRequest) -> MintedView:
     """Sign and record a token, which may replace a node."""
     services = context.services
-    if request.ephemeral and services.group is not None:
-        await services.group.prepare(ephemeral_nodes.FORM, ())
-    if request.labels or request.replace is not UNSET:
-        await require_format(context)
     if request.replace is UNSET:
         minted = await services.mint(request, context.actor, context.key)
         return replace(minted, notes=_about_agent(context, minted))

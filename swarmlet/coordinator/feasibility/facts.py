@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
+from swarmlet.model.agent_facts import MAPS_ROOT, UNKNOWN_AGENT, Agent, find_permissions
 from swarmlet.model.cloud import ZONE
 from swarmlet.model.constraints import (
     Constraint,
@@ -14,7 +15,6 @@ from swarmlet.model.constraints import (
     parse_constraint,
 )
 from swarmlet.model.devices import Lent
-from swarmlet.model.features import MAPS_ROOT, Feature, needs, needs_root, network_rights
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.membership import RETURNED, Availability, NodeState
@@ -23,6 +23,7 @@ from swarmlet.model.profile import UNENFORCED, container_architecture, gaps
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Folder, Isolation, Mode, size_of
 from swarmlet.model.workload import NO_PORTS, Kind, OnPartition, Resources, WorkloadSpec, files_of, own_ports
+from swarmlet.model.workload_rights import needs_root, network_rights
 
 #: Memory reserved for the system and the agent if the owner set no SWARM_MAX_MEMORY_MB, in MB: the larger of
 #: a fixed amount and a share.
@@ -99,7 +100,7 @@ class Demand(NamedTuple):
 
     kind: Kind
     singleton: bool  # two copies must never run
-    needs: tuple[Feature, ...]
+    permissions: frozenset[str]  # facts that the agent must report
     node_type: str | None
     constraints: tuple[Constraint, ...]
     resources: Resources
@@ -135,7 +136,7 @@ class NodeFacts(NamedTuple):
         state_reason: The reason of a state other than ready.
         availability: Whether an administrator allows new replicas on the node.
         health: The health that the node reports.
-        features: The features of the agent.
+        agent: What the agent has said of itself.
         version: The version of the agent.
         engine: Whether a container engine answers on the node.
         old_engine: Whether the node has one that is too old to be used.
@@ -174,7 +175,7 @@ class NodeFacts(NamedTuple):
     state_reason: str
     availability: Availability
     health: Health
-    features: tuple[str, ...]
+    agent: Agent
     version: str
     engine: bool
     docker: bool
@@ -232,7 +233,7 @@ def demand_of(spec: WorkloadSpec) -> Demand:
     return Demand(
         kind=spec.kind,
         singleton=spec.on_partition is OnPartition.STOP,
-        needs=needs(spec),
+        permissions=find_permissions(spec),
         node_type=spec.node_type,
         constraints=constraints,
         resources=spec.resources,
@@ -268,7 +269,7 @@ def _has_own_program(spec: WorkloadSpec) -> bool:
 def facts_of(  # noqa: PLR0913 - one parameter for each source
     node: NodeRecord,
     health: Health = Health.OK,
-    features: tuple[str, ...] = (),
+    agent: Agent = UNKNOWN_AGENT,
     *,
     overdue: bool = False,
     ailments: tuple[str, ...] = (),
@@ -282,7 +283,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         state_reason="" if node.state is NodeState.READY else node.state_reason,
         availability=node.availability,
         health=health,
-        features=features,
+        agent=agent,
         version=node.version,
         engine=node.profile.container_engine is not None,
         old_engine=bool(node.profile.old_engine),
@@ -310,11 +311,22 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         metered=Ailment.METERED in ailments,
         storage_gb=node.limits.get("storage_gb"),
         here=here,
-        root="root" in node.capabilities or MAPS_ROOT in features,
+        root="root" in node.capabilities or MAPS_ROOT in agent.facts,
         rights=tuple(right for right in ("host-network", "net-admin") if right in node.capabilities),
         interruptible=is_interruptible(node),
         noticed=bool(node.notice),
         unanswered=is_unanswered(node),
+    )
+
+
+def at_best(facts: NodeFacts) -> NodeFacts:
+    """Return the facts of a node once it is ready and healthy, and its provider answers with no notice."""
+    return facts._replace(
+        state=NodeState.READY,
+        health=Health.OK,
+        overdue=False,
+        interruptible=bool(facts.interruptible),
+        noticed=False,
     )
 
 

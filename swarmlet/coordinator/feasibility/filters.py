@@ -16,11 +16,12 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.feasibility.facts import CPU_LIMIT, MEMORY_LIMIT, Demand, NodeFacts, Usage
 from swarmlet.link.messages import MOST_ASSIGNMENTS
+from swarmlet.model.agent_facts import APART, HOST_PORTS, PRIVILEGED, UNGUARDED
+from swarmlet.model.compatibility import describe_outdated
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
 from swarmlet.model.engine_access import UnusedEngine, unused_engine
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_text
-from swarmlet.model.features import PRIVILEGED, SHARES, START_DETAILS, UNGUARDED, lacking
 from swarmlet.model.folders import share_command
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import build_runs, explained, fits, words
@@ -35,6 +36,14 @@ from swarmlet.model.workload import Kind
 MOST_REPLICAS = MOST_ASSIGNMENTS - 32
 #: Why a node whose certificate has ended gets no new work.
 OVERDUE = "the node's certificate has expired and has not been renewed yet"
+#: Why a node refuses a workload that needs a permission.
+_NOT_PERMITTED = {
+    PRIVILEGED: "the node's owner does not allow privileged containers; to allow them, run  swarmlet"
+    " privileged on  on that node",
+    HOST_PORTS: "the node's owner does not let containers open host ports (SWARM_HOST_PORTS)",
+    APART: "the node's agent cannot block containers from cloud credentials: the agent needs root and"
+    " CAP_NET_ADMIN, or the workload needs  network: none",
+}
 
 
 class NodeRefusal(NamedTuple):
@@ -113,20 +122,19 @@ def _health(demand: Demand, facts: NodeFacts) -> str | None:
     return facts.ails or "the node's disk is full or not writable"
 
 
-def _version(demand: Demand, facts: NodeFacts) -> str | None:
-    is_forbidden = START_DETAILS in facts.features and PRIVILEGED not in facts.features
-    if is_forbidden and any(feature.name == PRIVILEGED for feature in demand.needs):
-        return (
-            "the node's owner does not allow privileged containers; to allow them, run  swarmlet privileged"
-            " on  on that node"
-        )
-    lacks = lacking(demand.needs, facts.features)
-    return None if lacks is None else f"the node's agent ({facts.version}) does not support {lacks}"
+def _version(demand: Demand, facts: NodeFacts) -> str | None:  # noqa: ARG001 - as above
+    step = facts.agent.update_step
+    return f"{describe_outdated(facts.version)}: {step}" if step else None
+
+
+def _permission(demand: Demand, facts: NodeFacts) -> str | None:
+    missing = demand.permissions - facts.agent.facts
+    return next((reason for name, reason in _NOT_PERMITTED.items() if name in missing), None)
 
 
 def _guard(demand: Demand, facts: NodeFacts) -> str | None:
     """Refuse a container that must never run twice if it would survive a killed agent."""
-    if not demand.kind.needs_engine or not demand.singleton or UNGUARDED not in facts.features:
+    if not demand.kind.needs_engine or not demand.singleton or UNGUARDED not in facts.agent.facts:
         return None
     return (
         "the node's agent runs in a container, and could not stop this workload in time if the agent were"
@@ -157,7 +165,7 @@ def _capability(demand: Demand, facts: NodeFacts) -> str | None:
 
 def unused_engine_of(facts: NodeFacts) -> UnusedEngine | None:
     """Return what keeps nodes with these facts from the container engine that they have."""
-    return unused_engine(answers=facts.engine, is_allowed=facts.docker, features=facts.features)
+    return unused_engine(answers=facts.engine, is_allowed=facts.docker, facts=facts.agent.facts)
 
 
 def _not_allowed(capability: str, facts: NodeFacts) -> str:
@@ -308,7 +316,7 @@ def _too_little(good: _Resource, request: _Request, free: float, lent: float) ->
     if request.amount is not None:
         wanted = f"{good.amount(request.amount)} requested"
     else:
-        share = "all" if request.share == 1 else good.amount(round(request.share * lent, 3))
+        share = good.amount(round(request.share * lent, 3))
         wanted = f"{share} requested (the default without {good.option})"
     return NodeRefusal(good.filter, f"{wanted}, {good.free.format(free, lent)}")
 
@@ -325,6 +333,7 @@ _NODE_FILTERS: tuple[tuple[str, Callable[[Demand, NodeFacts], str | None]], ...]
     ("certificate", _certificate),
     ("health", _health),
     ("version", _version),
+    ("capability", _permission),
     ("guard", _guard),
     ("capability", _capability),
     ("image", _image),
@@ -356,7 +365,7 @@ def barred(demand: Demand, facts: NodeFacts) -> NodeRefusal | None:
 
 def excluded(demand: Demand, node: NodeRecord, facts: NodeFacts) -> NodeRefusal | None:
     """Return why a node can never run a replica of ``demand``, whatever its state and usage."""
-    for name, judge in (("version", _version), ("class", _class)):
+    for name, judge in (("capability", _permission), ("class", _class)):
         if (reason := judge(demand, facts)) is not None:
             return NodeRefusal(name, reason)
     return unmet(demand.constraints, node)
@@ -380,16 +389,14 @@ def crowded(demand: Demand, facts: NodeFacts, usage: Usage) -> NodeRefusal | Non
     requested, lent, refusal = demand.resources, facts.capacity, None
     if requested.gpus and requested.gpus > (free := lent.gpus - usage.gpus):
         return _too_few(requested.gpus, free, lent.gpus)
-    # An older agent runs a replica without a request only when no other replica runs there.
-    whole = 1 if SHARES not in facts.features else PARTS
-    share = 1 / whole
+    share = 1 / PARTS
     bounded = _CPU.limit in facts.limited
     if requested.cpu is not None or bounded:
-        used = usage.cpu, usage.open_cpu / whole
+        used = usage.cpu, usage.open_cpu / PARTS
         refusal = _room(_CPU, _Request(requested.cpu, share), lent.cpu, used, bounded=bounded)
     bounded = _MEMORY.limit in facts.limited
     if refusal is None and (requested.memory_mb is not None or bounded):
-        used = usage.memory_mb, usage.open_memory / whole
+        used = usage.memory_mb, usage.open_memory / PARTS
         refusal = _room(_MEMORY, _Request(requested.memory_mb, share), lent.memory_mb, used, bounded=bounded)
     return refusal
 

@@ -52,10 +52,6 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     callers: int = 0
 
 
-#: Stands for the report of a coordinator that sends none (``83b5fb21``).
-NO_REPORT: Final = Report(wall_ms=0)
-
-
 class Situation(NamedTuple):
     """All that a leader's decision depends on.
 

@@ -7,7 +7,6 @@ from typing import Final
 
 from swarmlet.model.address import is_loopback
 from swarmlet.model.constraints import is_interruptible
-from swarmlet.model.features import VOTES
 from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import Ailment
@@ -19,7 +18,7 @@ _AGAINST: Final = frozenset(Ailment) - {Ailment.HOT, Ailment.NEARLY_FULL, Ailmen
 
 def steadiest(
     nodes: Iterable[NodeRecord],
-    features: Mapping[str, Collection[str]],
+    greeted: Collection[str],
     ailments: Mapping[str, Collection[str]],
     hosts: Collection[str],
 ) -> str | None:
@@ -27,7 +26,7 @@ def steadiest(
 
     Args:
         nodes: All nodes.
-        features: The features of each node's agent.
+        greeted: The nodes that have said hello to this leader.
         ailments: The ailments of each node.
         hosts: Addresses of coordinators, whose machines get no second vote: both would fail together.
     """
@@ -39,7 +38,7 @@ def steadiest(
             and node.availability is Availability.ACTIVE
             and is_interruptible(node) is False
             and not node.notice
-            and VOTES in features.get(node.node_uid, ())
+            and node.node_uid in greeted
             and LONG_LEASE not in node.labels
             and not node.profile.capabilities.battery_powered
             and _AGAINST.isdisjoint(ailments.get(node.node_uid, ()))

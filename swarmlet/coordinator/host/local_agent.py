@@ -19,7 +19,7 @@ _MOST_ANSWER = 4096
 
 
 class _Answer(msgspec.Struct):
-    """The answer of the agent; one of ``32b09f17`` or before knows neither command, and sends no result."""
+    """The answer of the agent; a refusal has no result."""
 
     result: int | None = None
 

@@ -22,6 +22,7 @@ from swarmlet.coordinator.authority.ca import Authority, BadCsrError, CheckedCsr
 from swarmlet.coordinator.host.limiter import Limiter, Rate, source_of
 from swarmlet.coordinator.joining import admission_rules
 from swarmlet.coordinator.joining.admission_rules import UNPROVEN, Admit, Applicant, Ceiling, Repeat
+from swarmlet.coordinator.nodes.agent_versions import refuse_agent
 from swarmlet.coordinator.nodes.volume_records import greeted
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import (
@@ -42,6 +43,7 @@ from swarmlet.link.messages import (
     RenewRequest,
     Settings,
 )
+from swarmlet.model.compatibility import is_supported
 from swarmlet.model.ephemeral import ephemeral_uid
 from swarmlet.model.names import to_node_name, with_suffix
 from swarmlet.model.records import NodeRecord, TokenRecord
@@ -229,6 +231,9 @@ class Enrollment:
         claims, csr = proven
         if isinstance(csr, JoinRefusal):
             return _Judged(claims, None, csr)
+        if not is_supported(request.version):
+            refusal = refuse_agent(request.version)
+            return _Judged(claims, None, JoinRefusal(refusal.code, refusal.fields))
         facts = self._store.read_blocking(
             queries.admission_facts, claims.jti.hex(), csr.key_digest, request.profile.fingerprint, now_ms
         )

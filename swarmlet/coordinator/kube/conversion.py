@@ -13,7 +13,6 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.manifests.budget import TooLargeError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, too_large
-from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
 from swarmlet.manifests.kubernetes.ingress_domains import behind_ingresses
 from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.namespaces import Namespace
@@ -54,10 +53,9 @@ def _manifests(records: Mapping[Key, Record]) -> dict[Key, Object]:
     return manifests
 
 
-def is_together(key: Key, records: Mapping[Key, Record], *, has_addresses: bool) -> bool:
+def is_together(key: Key, records: Mapping[Key, Record]) -> bool:
     """Return whether the records of a namespace ask that the pods of one of them run together."""
-    deployed = Deployed(versions=() if has_addresses else EARLIER_VERSIONS)
-    namespace = Namespace(key.namespace, _manifests(records), Options(deployed=deployed))
+    namespace = Namespace(key.namespace, _manifests(records), Options())
     return any(namespace.is_together(pod) for pod in namespace.pods if pod.key == key)
 
 
@@ -77,7 +75,7 @@ def affected(
 
     These are the pods that changed, name a changed object, are selected by a changed Service, or begin or
     cease to run together. A Service changes with the pods that it selects, a ConfigMap with the Services that
-    it names. Pods of ``32b09f17`` get their Services with any change, since others need those from then on.
+    it names. Pods without service addresses get them with any change, since others need those from then on.
     A changed Ingress or certificate affects the pods of all Ingresses, which may share hosts. All objects
     are of one namespace.
     """

@@ -119,7 +119,7 @@ class Objects:
         spec, namespace = owner.rows[0].spec, owner.key.namespace
         why = why_spread(self._cluster, spec.app, [spec.own_name]) if spec.volumes else ""
         records = {key: item for key, item in self._records.items() if why and key.namespace == namespace}
-        return why if why and is_together(owner.key, records, has_addresses=bool(spec.pod)) else ""
+        return why if why and is_together(owner.key, records) else ""
 
     def _revisions(self, kinds: Collection[str]) -> Iterator[Object]:
         for owner in self._owners(kinds):

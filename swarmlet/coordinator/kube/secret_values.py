@@ -15,7 +15,6 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record, records_of
 from swarmlet.coordinator.kube.views.plain_objects import CHANGES
 from swarmlet.coordinator.kube.views.values import mapping
-from swarmlet.coordinator.sealing.copied_values import FORM
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import ReadSecrets
 from swarmlet.errors import SwarmletError
@@ -111,8 +110,6 @@ async def _value(context: Context, key: Key, record: Record | None, name: str) -
 
 async def _record(context: Context, keys: list[Key]) -> None:
     services = context.services
-    if keys and services.group is not None:
-        await services.group.prepare(FORM, ())
     for start in range(0, len(keys), _NAMED):
         names = " ".join(f"{key.namespace}/{key.name}" for key in keys[start : start + _NAMED])
         await context.writer.apply(

@@ -15,7 +15,7 @@ from uuid import UUID
 
 import msgspec
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.nodes.dispatcher import Dispatch
 from swarmlet.coordinator.nodes.readmission import Returning
@@ -36,8 +36,6 @@ from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link import engine as link
 from swarmlet.link.messages import (
-    OLDEST_VERSION,
-    PROTOCOL_VERSION,
     AnyMessage,
     Challenge,
     Goodbye,
@@ -53,7 +51,7 @@ from swarmlet.link.messages import (
 )
 from swarmlet.link.pieces import Assembly
 from swarmlet.link.stream_messages import ContentWant
-from swarmlet.model.features import SETTLES
+from swarmlet.model.compatibility import OLDEST_PROTOCOL, PROTOCOL
 from swarmlet.model.restores import Restore
 from swarmlet.model.updates import UpdateStatus
 
@@ -201,9 +199,17 @@ class Connections:
         if self._is_refused(peer):
             return
         cluster = self._cluster.cluster
-        now_ms, newest = self._clock.wall_ms(), PROTOCOL_VERSION if PROTOCOL_VERSION > OLDEST_VERSION else 0
         peer.send(
-            Challenge(OLDEST_VERSION, cluster.cluster_id, cluster.name, now_ms, seen, newest, self._restore)
+            Challenge(
+                protocol=OLDEST_PROTOCOL,
+                cluster_id=cluster.cluster_id,
+                cluster_name=cluster.name,
+                time_ms=self._clock.wall_ms(),
+                seen=seen,
+                newest=PROTOCOL,
+                restore=self._restore,
+                version=__version__,
+            )
         )
 
     def frame(self, conn: int, kind: int, stream: int, payload: bytes) -> None:
@@ -359,7 +365,7 @@ def node_bytes(node_uid: str) -> bytes:
 def resettle(
     speaking: Mapping[str, Peer], cluster: ClusterState, settings: Callable[[str], Settings], now_ms: int
 ) -> None:
-    """Send the newest settings to each welcomed node whose agent accepts them again."""
+    """Send the newest settings to each welcomed node."""
     for node_uid, peer in speaking.items():
-        if peer.welcomed and SETTLES in cluster.features.get(node_uid, ()):
+        if peer.welcomed:
             peer.send(Welcome(cluster.nodes[node_uid].name, settings(node_uid), now_ms, network=True))

@@ -7,8 +7,7 @@ because every assignment is identified by (assignment_id, epoch) (N2).
 
 A slow line takes minutes for the snapshot of a node with many replicas. So a snapshot continues where the
 line was full, and later changes follow it. Replicas to stop are sent between its parts, as a change on top of
-the node's generation, which stays the same. An agent of ``c0fc4cf`` drops the received parts when a
-change comes, so it gets such changes only while all dropped parts are less than a whole snapshot.
+the node's generation, which stays the same.
 
 Ended replicas stay listed for a while, as ones to stop. A node keeps the output of listed replicas, and would
 run a forgotten one again if it were listed as wanted.
@@ -32,7 +31,6 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
-from swarmlet.model.features import FORWARDS, ORDER, PARTS, QUEUES, START_DETAILS, in_first_words, lacking
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.workload import Assignment, host_paths, published_targets, with_digests
@@ -104,7 +102,7 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
 
 
 def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) -> Assignment:
-    spec, needed = cluster.sent_spec_and_features(record)
+    spec, needed = cluster.sent_spec_and_permissions(record)
     stored = cluster.version(record.workload_id, record.version).spec
     if spec.image is not None:
         pulled = stored.pulled
@@ -113,30 +111,22 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
     if spec.schedule is not None:
         requested_s = cluster.workloads[record.workload_id].rollout.asked
         spec = scheduled(spec, now_ms, _since(cluster, record), requested_s)
-    # An agent that was downgraded is asked, in a form it supports, to stop replicas that it cannot run.
-    features = cluster.features.get(record.node_uid, ())
-    lacks = lacking(needed, features) is not None
-    forwards = FORWARDS in features and not lacks
-    published = published_targets(stored) if forwards else ()
-    stop = lacks or record.stop or record.state in TERMINAL
-    member = (
-        cluster.groups.find(record.node_uid)
-        if not stop and QUEUES in features and may_queue(stored)
-        else None
-    )
-    has_details = START_DETAILS in features
+    # A node stops the replicas whose permission its owner has withdrawn.
+    is_permitted = needed <= cluster.agent_of(record.node_uid).facts
+    stop = not is_permitted or record.stop or record.state in TERMINAL
+    member = cluster.groups.find(record.node_uid) if not stop and may_queue(stored) else None
     return Assignment(
         assignment_id=record.assignment_id,
         workload_id=record.workload_id,
         replica=record.replica,
         epoch=record.epoch,
-        spec=in_first_words(spec) if lacks else spec,
+        spec=spec,
         stop=stop,
-        published=published or UNSET,
+        published=published_targets(stored) or UNSET,
         kept=stored.logs is not None or UNSET,
         at_once=UNSET if member is None else tasks_at_once(member[1].facts),
-        host_paths=(has_details and host_paths(stored)) or UNSET,
-        file_capabilities=(has_details and stored.container and stored.container.file_capabilities) or UNSET,
+        host_paths=host_paths(stored) or UNSET,
+        file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
     )
 
 
@@ -146,8 +136,8 @@ def _with_order(
     record: AssignmentRecord,
     application: Callable[[str], Dependencies],
 ) -> Assignment:
-    """Return an assignment with its ``order``, if it is to run in an application and its agent knows that."""
-    if not assignment.spec.together or assignment.stop or ORDER not in cluster.features[record.node_uid]:
+    """Return an assignment with its ``order``, if it is to run in an application."""
+    if not assignment.spec.together or assignment.stop:
         return assignment
     spec = cluster.version(record.workload_id, record.version).spec
     if not spec.together or not (spec.together.after or spec.together.image_health):
@@ -189,15 +179,11 @@ class _Snapshot:
 class Dispatch:
     """The assignments that the coordinator has sent to one node in one session."""
 
-    __slots__ = (
-        "_base", "_forgotten", "_keeps_parts", "_must_drop_parts", "_node_state", "_sent_generation",
-        "_snapshot", "_stopped", "latest",
-    )  # fmt: skip
+    __slots__ = ("_base", "_node_state", "_sent_generation", "_snapshot", "_stopped", "latest")
 
     def __init__(self) -> None:
         #: The last computed assignments; with thousands of replicas computing them takes a while.
         self.latest: Wanted | None = None
-        self._keeps_parts = False
         #: The generation that the node will have applied when it reads the next message.
         self._base = 0
         #: The assignments that the node will have then; ``None`` until a whole snapshot was sent.
@@ -206,25 +192,18 @@ class Dispatch:
         self._sent_generation: int | None = None
         self._snapshot: _Snapshot | None = None
         self._stopped: set[str] = set()
-        #: Assignments that an agent of ``c0fc4cf`` dropped since its last whole snapshot.
-        self._forgotten = 0
-        self._must_drop_parts = False
 
     @property
     def is_due(self) -> bool:
         """Return whether the node still waits for a snapshot, or for the rest of one."""
         return self._node_state is None
 
-    def greeted(self, generation: int, features: Iterable[str]) -> None:
-        """Record the generation that the node has applied, and the features of its agent."""
+    def greeted(self, generation: int) -> None:
+        """Record the generation that the node has applied."""
         self._base = generation
-        self._keeps_parts = PARTS in features
 
     def restart(self, generation: int) -> None:
         """Start a snapshot again, because a node that has applied ``generation`` requested one."""
-        self._must_drop_parts = (
-            not self._keeps_parts and self._snapshot is not None and self._snapshot.parts > 0
-        )
         self._base = generation
         self._node_state = self._snapshot = None
         self._stopped.clear()
@@ -250,8 +229,8 @@ class Dispatch:
         """Send one message of a snapshot; return false when there was no room."""
         snapshot = self._snapshot = self._snapshot or _Snapshot(desired)
         part, index = snapshot.next(desired)
-        if self._must_drop_parts or (part.more and self._may_interrupt(desired, snapshot)):
-            return self._send_stops(desired, snapshot, send)
+        if part.more and not self._stopped.issuperset(desired.stops):
+            return self._send_stops(desired, send)
         if not send(part):
             return False
         snapshot.at, snapshot.parts = index, snapshot.parts + 1
@@ -259,25 +238,15 @@ class Dispatch:
         if not part.more:
             self._node_state, self._base, self._snapshot = snapshot.sent, snapshot.generation, None
             self._sent_generation = None  # later changes, and assignments beyond the limit, follow
-            self._forgotten = 0
             self._stopped.clear()
         return True
 
-    def _may_interrupt(self, desired: Wanted, snapshot: _Snapshot) -> bool:
-        if self._stopped.issuperset(desired.stops):
-            return False
-        return self._keeps_parts or self._forgotten + len(snapshot.sent) <= len(snapshot.names)
-
-    def _send_stops(self, desired: Wanted, snapshot: _Snapshot, send: Send) -> bool:
+    def _send_stops(self, desired: Wanted, send: Send) -> bool:
         """Send the replicas to stop before the next part."""
         stops = _fitting(desired.assignments[name] for name in desired.stops if name not in self._stopped)
         if not send(Desired(self._base, self._base, full=False, assignments=stops)):
             return False
         self._stopped.update(assignment.assignment_id for assignment in stops)
-        self._must_drop_parts = False
-        if not self._keeps_parts:
-            self._forgotten += len(snapshot.sent)
-            self._snapshot = None
         return True
 
     # ---- changes

@@ -93,7 +93,6 @@ class EphemeralSweep:
 
     async def _forget(self) -> None:
         proven_ms = self._proven_ms()
-        # Coordinators of 32b09f17 lack the command; an ephemeral token proves that the group has none.
         if proven_ms is None or not await self._store.read(queries.has_past_ephemeral_nodes):
             return
         command = ForgetNodes(at_ms=self._clock.wall_ms(), actor=ACTOR, before_ms=proven_ms - KEPT_MS)

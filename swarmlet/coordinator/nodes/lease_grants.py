@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.nodes.connections import Peer, node_bytes
@@ -24,9 +24,6 @@ from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.records import NodeRecord
 
 logger = logging.getLogger("swarmlet.coordinator.leases")
-
-#: The database format of the first release that waits for long leases; ``32b09f17`` has an earlier one.
-FORM: Final = 16
 
 
 class Terms(NamedTuple):
@@ -61,8 +58,6 @@ class LeaseGrants:
         #: The timers that remove the label, and the nodes for which a removal may still reach the disk.
         self._endings: dict[str, asyncio.TimerHandle] = {}
         self._unlabelled: set[str] = set()
-        #: Returns the name of another coordinator that would not wait for long leases, or an empty text.
-        self.older_coordinator: Callable[[], Awaitable[str]] | None = None
         #: Gets the uid of a connected node whose mode has changed.
         self.on_switched: Callable[[str], None] = lambda _node_uid: None
 
@@ -71,13 +66,7 @@ class LeaseGrants:
         if not self._wanted(peer):
             return
         self._keep_label(peer.node_uid)
-        if self._is_labelled(peer.node_uid):
-            return
-        if self.older_coordinator is not None and (name := await self.older_coordinator()):
-            logger.warning(
-                "low-data mode is unavailable until a coordinator is updated", extra={"coordinator": name}
-            )
-        elif await self._label(peer.node_uid, "true"):
+        if not self._is_labelled(peer.node_uid) and await self._label(peer.node_uid, "true"):
             self._unlabelled.discard(peer.node_uid)
 
     def grant(self, peer: Peer) -> None:

@@ -15,10 +15,11 @@ from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.host.limiter import Pace, Rate
+from swarmlet.coordinator.nodes.agent_versions import judge_hello, refuse_agent
 from swarmlet.coordinator.nodes.clones import Clones
 from swarmlet.coordinator.nodes.connections import Greeting, Handler, Peer, node_bytes, resettle
 from swarmlet.coordinator.nodes.dispatcher import wanted
@@ -50,8 +51,8 @@ from swarmlet.link import messages as m
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_targets import AnyTarget
+from swarmlet.model.agent_facts import apply_engine_facts
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.features import supported, with_engine_flags
 from swarmlet.model.health import Reading
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
@@ -145,7 +146,7 @@ class Members:
         return self._peers
 
     def resettle(self, node_uid: str | None = None) -> None:
-        """Send the newest settings to a node, or to all, if their agents accept them again."""
+        """Send the newest settings to a node, or to all."""
         peers = {uid: peer for uid, peer in self._peers.items() if node_uid in {None, uid}}
         resettle(peers, self._cluster, self._enrollment.settings, self._clock.wall_ms())
 
@@ -178,15 +179,15 @@ class Members:
 
     async def _hello(self, peer: Peer, hello: m.Hello) -> None:
         node = self._cluster.nodes[peer.node_uid]
-        if not m.OLDEST_VERSION <= hello.protocol <= m.PROTOCOL_VERSION:
-            self._refuse_version(peer, hello.protocol)
+        if (agent := judge_hello(hello)) is None:
+            self._refuse_version(peer, hello)
             return
         await self._state_writer.confirm()  # a deposed coordinator must not grant leases
-        self._cluster.put_features(peer.node_uid, supported(hello.features))
+        self._cluster.put_agent(peer.node_uid, agent)
         self._cluster.put_ailments(peer.node_uid, ())  # the node reports its ailments again
         self._cluster.put_devices(peer.node_uid, hello.profile.devices)
-        peer.most_connections = max(0, min(hello.connections, MOST_CONNECTIONS))
-        peer.dispatch.greeted(hello.generation, hello.features)
+        peer.most_connections = min(max(0, hello.connections) or MOST_CONNECTIONS, MOST_CONNECTIONS)
+        peer.dispatch.greeted(hello.generation)
         peer.low_data_wish = hello.low_data or ""
         acknowledged = await self._record_hello(peer, node, hello)
         await self.grants.prepare(peer)
@@ -220,18 +221,13 @@ class Members:
                 )
             )
 
-    def _refuse_version(self, peer: Peer, theirs: int) -> None:
-        """Refuse a member with another protocol version; send and record the reason."""
-        ours = m.PROTOCOL_VERSION
-        fields = {"address": "", "theirs": str(ours), "ours": str(theirs)}
-        reason = (
-            f"the node uses protocol version {theirs}, and the coordinator uses {ours}: update whichever is"
-            " older"
-        )
-        logger.warning(
-            "refused a node with an incompatible version", extra={"node": peer.node_uid, "why": reason}
-        )
-        peer.send(m.Refused(Code.PROTOCOL_VERSION, fields, self._clock.wall_ms(), peer.seen))
+    def _refuse_version(self, peer: Peer, hello: m.Hello) -> None:
+        """Refuse a member whose version does not work with this one; send and record the reason."""
+        refusal = refuse_agent(hello.version)
+        reason = f"the agent has version {refusal.fields['ours']}, which does not work with {__version__}"
+        extra = {"node": peer.node_uid, "why": reason, "next": refusal.next}
+        logger.warning("refused a node with an incompatible version", extra=extra)
+        peer.send(m.Refused(refusal.code, refusal.fields, self._clock.wall_ms(), peer.seen))
         self._registry.closed(peer.node_uid, reason)
         peer.hang_up("protocol-version")
 
@@ -294,8 +290,8 @@ class Members:
 
     async def _record_engine(self, peer: Peer, engine: EngineReport) -> None:
         """Record that a node's container engine came, went or changed."""
-        features = self._cluster.features.get(peer.node_uid, ())
-        self._cluster.put_features(peer.node_uid, with_engine_flags(features, engine))
+        agent = self._cluster.agent_of(peer.node_uid)
+        self._cluster.put_agent(peer.node_uid, agent._replace(facts=apply_engine_facts(agent.facts, engine)))
         self.on_lent()
         await self._record_profile(peer, engine_command, engine)
 

@@ -14,7 +14,6 @@ from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
-from swarmlet.model.features import NETWORK
 
 #: The bytes of a message with several rows: a frame holds 16,384 values, and a port may take one byte.
 _PART_BYTES: Final = 16_000
@@ -83,7 +82,7 @@ class NetworkTables:
             return True
         table = self.state.table_of(peer.node_uid)
         if sent is None:
-            if not table or NETWORK not in self._cluster.features.get(peer.node_uid, ()):
+            if not table:
                 return True
             sent = self._sent[peer] = _Sent()
         while (message := sent.next_message(table)) is not None:

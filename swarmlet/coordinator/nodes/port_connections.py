@@ -14,8 +14,8 @@ from itertools import islice, tee
 from typing import Final, NamedTuple
 
 from swarmlet._native import Permit
-from swarmlet.coordinator.nodes.relay import MOST_TO_PORTS
 from swarmlet.errors import Code, SwarmletError
+from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.happy_eyeballs import TRIES, Attempt, in_rounds
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.port_shares import PortShares, ShareKey
@@ -48,7 +48,7 @@ class PortConnections:
 
     Args:
         open_stream: Opens a stream to a target on a node.
-        limit_of: Returns the most connections of a node; 0 for an agent of ``32b09f17``, which names none.
+        limit_of: Returns the most connections of a node.
         name_of: Returns the name of a node.
         delivery_of: Returns the state of TCP on the connection of a node.
     """
@@ -56,7 +56,7 @@ class PortConnections:
     def __init__(
         self,
         open_stream: OpenStream,
-        limit_of: Callable[[str], int] = lambda _node_uid: 0,
+        limit_of: Callable[[str], int] = lambda _node_uid: MOST_CONNECTIONS,
         name_of: Callable[[str], str] = str,
         delivery_of: Callable[[str], tuple[int, ...] | None] = lambda _node_uid: None,
     ) -> None:
@@ -126,7 +126,7 @@ class PortConnections:
     def has_room(self, node_uid: str, port: ShareKey) -> bool:
         """Return whether a port may have one more connection through a node."""
         shares, limit = self.shares.get(node_uid), self.limit_of(node_uid)
-        return shares is None or not limit or shares.has_room(port, limit)
+        return shares is None or shares.has_room(port, limit)
 
     def _choose(
         self, client: socket.socket, port: int, backends: Iterable[Backend] | None
@@ -176,7 +176,7 @@ class PortConnections:
         """Count a connection through a node for the length of a block; yield what it holds while it opens."""
         shares = self.shares[node_uid]
         shares.add(port)
-        if shares.is_nearly_full(most := self.limit_of(node_uid) or MOST_TO_PORTS):
+        if shares.is_nearly_full(most := self.limit_of(node_uid)):
             text = "a node is close to its connection limit"
             self._warnings.warn(text, port, node=self._name_of(node_uid), open=shares.total, most=most)
         try:

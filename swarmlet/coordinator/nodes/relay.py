@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from swarmlet import _native
 from swarmlet.errors import CATALOGUE, Code, SwarmletError
-from swarmlet.link.engine import WINDOW, first_window
+from swarmlet.link.engine import MOST_CONNECTIONS, WINDOW, first_window
 from swarmlet.link.events import Carried
 from swarmlet.link.node_stream import QUIET_S, SILENT, NodeStream
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
 #: Streams of one connection at a time, beside those to ports.
 MOST_STREAMS = 256
-#: Agents of ``32b09f17`` and before count those too. There they leave room for output, commands and files.
-MOST_TO_PORTS = 240
 _LAST_NUMBER = 65_535
 _CREDIT = struct.Struct(">I")
 #: Seconds that a node has to answer a trivial request.
@@ -135,9 +133,9 @@ class Stream:
 
 
 class Relay:
-    """The open streams of one connection; its node takes ``most_to_ports``, if it has named a limit."""
+    """The open streams of one connection; its node takes ``most_to_ports`` of those to ports."""
 
-    def __init__(self, peer: Peer, most_to_ports: int = 0) -> None:
+    def __init__(self, peer: Peer, most_to_ports: int = MOST_CONNECTIONS) -> None:
         self._most_to_ports, self._to_ports = most_to_ports, 0
         #: Ended streams of which the node does not know yet, because the connection had no room.
         self._unclosed: deque[int] = deque()
@@ -273,9 +271,7 @@ class Relay:
 
     def _number(self, *, is_port: bool = False) -> int:
         count = len(self._streams) + len(self._node_streams)
-        if not self._most_to_ports:
-            most = MOST_TO_PORTS if is_port else MOST_STREAMS
-        elif is_port:
+        if is_port:
             count, most = self._to_ports, self._most_to_ports
         else:
             count, most = count - self._to_ports, MOST_STREAMS

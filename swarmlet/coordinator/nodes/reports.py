@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
 import msgspec
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.connections import Peer
@@ -19,7 +18,7 @@ from swarmlet.coordinator.sealing.copied_values import without_copies
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem
-from swarmlet.model.causes import cause_of, without_output
+from swarmlet.model.causes import cause_of
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
 
@@ -80,8 +79,6 @@ def without_sealed(cluster: ClusterState, observation: Observation) -> Observati
         cause_of(observation),
         observation.reason,
     )
-    if observation.cause is UNSET and cause.output:  # agents up to 75a9d9a9 leave secrets in it
-        reason, cause = without_output(reason, cause), replace(cause, output="")
     if cause.fields or cause.output:
         fields = {name: without_copies(value, spec) for name, value in cause.fields.items()}
         cause = replace(cause, fields=fields, output=without_copies(cause.output, spec))

@@ -9,7 +9,7 @@ import os
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import Any, get_args
+from typing import Any
 
 from swarmlet.clock import Clock
 from swarmlet.coordinator.content_store import Content
@@ -18,58 +18,19 @@ from swarmlet.coordinator.nodes.relay import BrokenStreamError, Relay, Stream
 from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.events import Carried
 from swarmlet.link.node_stream import NodeStream
 from swarmlet.link.stream_messages import ContentNone, ContentWant, LogsOpen, StreamClose, StreamOpened
 from swarmlet.link.stream_targets import (
     AnyTarget,
-    BackupFileTarget,
-    BackupPartTarget,
-    BackupsTarget,
-    CommandTarget,
     ContentTarget,
-    DatagramsTarget,
-    FilesTarget,
-    FolderCopiesTarget,
-    ImageTarget,
-    MetricsTarget,
-    OutputsTarget,
-    ProgressTarget,
-    TransferTarget,
-    UpdateTarget,
-    UsageTarget,
-    VolumesTarget,
-)
-from swarmlet.model.features import (
-    BACKUP_FILES,
-    BACKUP_LISTS,
-    BACKUP_PARTS,
-    COMMANDS,
-    DATAGRAMS,
-    FETCHES,
-    FOLDER_COPIES,
-    METRICS,
-    OUTPUTS,
-    STREAMS,
-    TRANSFERS,
-    UPDATES,
-    USAGE,
-    VOLUMES,
 )
 from swarmlet.model.log_lines import Range
 from swarmlet.model.names import is_digest
 from swarmlet.model.spec import Secret
 
 logger = logging.getLogger("swarmlet.coordinator.members.streams")
-
-#: The feature that an agent needs for each kind of target; other kinds are as old as streams.
-_KNOWN_BY: Mapping[type[AnyTarget], str] = {
-    CommandTarget: COMMANDS, FilesTarget: COMMANDS, UsageTarget: USAGE, VolumesTarget: VOLUMES,
-    MetricsTarget: METRICS, DatagramsTarget: DATAGRAMS, ImageTarget: FETCHES, UpdateTarget: UPDATES,
-    OutputsTarget: OUTPUTS, **dict.fromkeys(get_args(TransferTarget), TRANSFERS), BackupsTarget: BACKUP_LISTS,
-    BackupPartTarget: BACKUP_PARTS, ProgressTarget: BACKUP_PARTS, FolderCopiesTarget: FOLDER_COPIES,
-    BackupFileTarget: BACKUP_FILES,
-}  # fmt: skip
 
 #: Seconds between two tries to send a file over a busy connection.
 RETRY_S = 1.0
@@ -108,7 +69,7 @@ class Streams:
     def output(
         self, node_uid: str, name: str, wanted: Range, *, lines: bool = True
     ) -> AbstractContextManager[Stream]:
-        """Open the output of a workload or an assignment by lines, on a node that supports this.
+        """Open the output of a workload or an assignment by lines.
 
         Without ``lines``, open the output of an assignment as text.
 
@@ -134,15 +95,13 @@ class Streams:
             relay = self._relay(node_uid)
         except BrokenStreamError as reason:
             raise broken(str(reason)) from None
-        if _KNOWN_BY.get(type(end), STREAMS) not in self._cluster.features.get(node_uid, ()):
-            raise broken(f"the node's agent is too old for this command: update swarmlet on {name}")
         async with relay.open_stream(end, broken) as node_stream:
             yield node_stream
 
     def most_connections(self, node_uid: str) -> int:
-        """Return the most streams to ports that a node takes; 0 when it has not said so."""
+        """Return the most streams to ports that a node takes."""
         peer = self._peers.get(node_uid)
-        return 0 if peer is None else peer.most_connections
+        return MOST_CONNECTIONS if peer is None else peer.most_connections
 
     def delivery(self, node_uid: str) -> tuple[int, ...] | None:
         """Return the state of TCP on the connection of a node."""

@@ -30,7 +30,6 @@ from swarmlet.coordinator.state.service_history import (
 from swarmlet.errors import SwarmletError
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import UsageTarget
-from swarmlet.model.features import USAGE
 from swarmlet.model.membership import NodeState
 from swarmlet.model.usage import NodeUsage
 
@@ -77,7 +76,7 @@ class UsageRecording:
         askable = (
             uid
             for uid, peer in self._members.connections_by_node().items()
-            if not peer.low_data and USAGE in cluster.features.get(uid, ())
+            if not peer.low_data
             if uid in cluster.nodes and cluster.nodes[uid].state is NodeState.READY
         )
         services = running_services(cluster, askable)

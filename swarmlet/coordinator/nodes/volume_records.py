@@ -13,7 +13,6 @@ from swarmlet.coordinator.store.commands import UpdateNode
 from swarmlet.link.messages import Hello
 from swarmlet.model.cloud import Cloud, with_known_facts
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.features import VOLUMES
 from swarmlet.model.profile import Profile, with_engine
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.text import printable
@@ -35,8 +34,6 @@ def greeted(node: NodeRecord, profile: Profile, hello: Hello, now_ms: int) -> Pr
         profile = with_engine(
             profile, EngineReport(architecture=architecture, is_old=bool(profile.old_engine))
         )
-    if VOLUMES not in hello.features:
-        return replace(profile, volumes=node.profile.volumes)
     return replace(
         profile, volumes=_with_lost(node, hello.volumes, now_ms, is_whole=len(hello.volumes) < MOST)
     )

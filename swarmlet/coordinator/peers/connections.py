@@ -22,7 +22,7 @@ import aiohttp
 import msgspec
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.group.leader_health import NO_REPORT, Report
+from swarmlet.coordinator.group.leader_health import Report
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.link.outbox import Outbox
 from swarmlet.link.tls import Context
@@ -65,9 +65,7 @@ class Peer:
         """Return the coordinator's report, with its times as they are now, if a valid one is there."""
         report, arrived_s = self._report
         age_s = self._clock.boot() - arrived_s
-        if report is None:
-            return NO_REPORT if self.answers and age_s > _SLOWEST_S else None
-        if not self.answers or age_s > _VALID_S:
+        if report is None or not self.answers or age_s > _VALID_S:
             return None
         age_ms = int(age_s * 1000)
         cluster_ms = report.cluster_ms and report.cluster_ms + age_ms
@@ -76,7 +74,7 @@ class Peer:
     def is_heard(self) -> bool:
         """Return whether there is a connection on which no report is overdue; a cut shows here first."""
         is_overdue = not self._answered.is_set() and self._clock.boot() - self._asked_s > _SLOWEST_S
-        return self.answers and not (is_overdue and self._report[0] is not None)  # 83b5fb21 never reports
+        return self.answers and not is_overdue
 
     def connected(self) -> None:
         """Begin with a new connection."""

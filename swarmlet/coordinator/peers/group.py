@@ -48,6 +48,8 @@ from swarmlet.model.coordinators import (
     CoordinatorRecord,
 )
 from swarmlet.model.notes import Note
+from swarmlet.model.releases import is_higher
+from swarmlet.system import installation
 
 #: Seconds between two checks of the members.
 _LOOK_S: Final = 1.0
@@ -125,7 +127,7 @@ class Group:
             lambda number: loop.call_soon_threadsafe(self.devices.entered, number),
         )
         others = self._others
-        shared = Shared(store, quorum, leadership, clock, others.all, others.everybody, self._require_format)
+        shared = Shared(store, quorum, leadership, clock, others.all, others.everybody)
         self.devices = VotingNodes(shared, self.ballots, authority[1])
         self.membership = Membership(
             MembershipParts(
@@ -208,6 +210,8 @@ class Group:
     def _send(self, messages: Sequence[tuple[int, bytes]]) -> None:
         """Answer the leader on the leader's own connection, which no busy event loop there holds up."""
         for number, message in messages:
+            if self.ear.refuses(number):
+                continue
             if number in self.devices.records:
                 self.ballots.send(number, message)
             elif self._reaches(number) or not self.ear.send(number, message):
@@ -244,8 +248,18 @@ class Group:
             missed_checks = 0 if belongs else missed_checks + 1
             if missed_checks >= _ALONE and await self._is_removed():
                 raise error(Code.COORDINATOR_REMOVED, path=str(self._directory))
-            if wants_lead and not self._has_asked_for_lead and (leader := self.leader()) is not None:
+            leader = None if self._has_asked_for_lead else self.leader()
+            if leader is not None and (wants_lead or self._should_replace(leader)):
                 self._has_asked_for_lead = await self._ask_for_lead(leader)
+
+    def _should_replace(self, leader: CoordinatorRecord) -> bool:
+        """Return whether this coordinator was upgraded by hand, and the leader was not.
+
+        The agent of this machine was upgraded with it, and would not connect to that leader. An upgrade by
+        ``cluster update`` leaves the agent as it is, and hands the lead over by itself.
+        """
+        theirs = self.ear.versions.get(leader.number, __version__)
+        return is_higher(__version__, theirs) and not installation.is_update()
 
     async def _ask_for_lead(self, leader: CoordinatorRecord) -> bool:
         """Ask the leader for a handover; return false if another try may succeed."""
@@ -256,7 +270,9 @@ class Group:
                 return False
             step = f"stratoswarm cluster members handover {self.own_name()}"
             extra = {"why": failure.what, "next": step}
-            logger.warning("--accept-clock takes effect once this coordinator is the leader", extra=extra)
+            logger.warning(
+                "this coordinator needs the lead for --accept-clock, or after an upgrade by hand", extra=extra
+            )
         return True
 
     async def _give_lead(self, request: web.Request) -> web.Response:
@@ -277,37 +293,26 @@ class Group:
                     return self.own.number not in standing.members
         return False
 
-    async def _require_format(self, form: int) -> None:
-        """Raise ``SWL-736`` unless every coordinator supports the commands of a database format."""
-        for other in self._others.all():
-            await self._require_format_of(other, form)
+    def is_mixed(self) -> bool:
+        """Return whether another coordinator has another version than this one, or has not connected yet."""
+        return bool(self._list_different())
 
-    async def _require_format_of(self, other: CoordinatorRecord, form: int) -> None:
-        if (await self.copies.status_of(other)).form < form:
-            raise error(Code.COORDINATOR_OLDER, name=other.name)
+    def _list_different(self) -> list[CoordinatorRecord]:
+        return [other for other in self._others.all() if self.ear.versions.get(other.number) != __version__]
 
-    async def older_than(self, form: int) -> str:
-        """Return the name of a coordinator that answers and lacks a database format; else nothing.
-
-        One that is away does not count: it may be away for its update, or for good.
-        """
-        for other in self._others.all():
-            if other.number in self._peers.answering() and self.ear.versions.get(other.number) != __version__:
-                with contextlib.suppress(SwarmletError):
-                    if (await self.copies.status_of(other)).form < form:
-                        return other.name
-        return ""
-
-    async def prepare(self, form: int, digests: Iterable[str]) -> None:
-        """Return once the others know the commands of a database format, and enough have these files.
+    async def require_format(self, needed: int) -> None:
+        """Return if every coordinator reads the commands of a database format.
 
         Raises:
-            SwarmletError: ``SWL-736`` one is older, ``SWL-726`` one may be; as :meth:`Files.spread`.
+            SwarmletError: ``SWL-736``: one does not; ``SWL-726``: one is away, and may not.
         """
-        for other in self._others.all():
-            is_alike = self.ear.versions.get(other.number) == __version__
-            if other.number in self._peers.answering() or not is_alike:
-                await self._require_format_of(other, form)
+        for other in self._list_different():
+            if (await self.copies.status_of(other)).form < needed:
+                theirs = self.ear.versions.get(other.number, "")
+                raise error(Code.COORDINATOR_OLDER, name=other.name, theirs=theirs, ours=__version__)
+
+    async def spread_files(self, digests: Iterable[str]) -> None:
+        """Return once enough coordinators have these files; raises as :meth:`Files.spread`."""
         await self.files.spread(digests)
 
     async def let_vote(self, name: str, cluster: ClusterState, clock: Clock) -> None:

@@ -9,7 +9,7 @@ from msgspec import UNSET
 
 from swarmlet import __version__
 from swarmlet._native import Quorum
-from swarmlet.coordinator.group.leader_health import DISK_FULL, NO_REPORT, Report
+from swarmlet.coordinator.group.leader_health import DISK_FULL, Report
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.votes import bears
 from swarmlet.coordinator.peers.addresses import AddressExchange
@@ -55,7 +55,7 @@ class Listing(NamedTuple):
                 endpoints=record.endpoints,
                 added_ms=record.added_ms,
                 version=__version__ if number == self.own else self.versions.get(number, ""),
-                trouble=reports.get(number, NO_REPORT).trouble if number in answering else "",
+                trouble=reports[number].trouble if number in reports else "",
                 new_api=(number == self.own and self.places.unrecorded()) or UNSET,
             )
             for number, record in self.others.records.items()
@@ -70,7 +70,7 @@ class Listing(NamedTuple):
 
     def _part(self, number: int, report: Report | None, *, answers: bool) -> Part:
         """Return the role of a coordinator; an elected one that is known not to decide does not lead."""
-        may_decide = not answers or report is NO_REPORT or (report is not None and report.decides)
+        may_decide = not answers or (report is not None and report.decides)
         if number == self.leadership.role.leader and may_decide:
             return Part.LEADS
         return Part.VOTES if number in self.leadership.voters else Part.FOLLOWS

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 from swarmlet._native import Quorum
 from swarmlet.coordinator.group.identity import Own, new_number
-from swarmlet.coordinator.group.leader_health import NO_REPORT
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.votes import up_to_date, without
 from swarmlet.coordinator.peers.addresses import CoordinatorAddresses
@@ -177,7 +176,7 @@ class Membership:
                 raise error(Code.COORDINATOR_BEHIND, who=name or "every other coordinator")
             await asyncio.sleep(_LOOK_S)  # it may have reconnected just now
         reports, voters = self._peers.reports(), self._leadership.voters
-        troubles = {number: reports.get(number, NO_REPORT).trouble for number in candidates}
+        troubles = {number: reports[number].trouble if number in reports else "" for number in candidates}
         heir = min(candidates, key=lambda number: (bool(troubles[number]), number not in voters, number))
         if troubles[heir] and not self._watchdog.trouble():
             raise error(Code.COORDINATOR_UNFIT, name=self._others.records[heir].name, why=troubles[heir])

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 from aiohttp import WSMsgType, web
 
+from swarmlet import __version__
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.group.leader_health import Report
 from swarmlet.coordinator.host.tasks import wait_for_first
@@ -21,6 +22,7 @@ from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.peers.connections import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.errors import SwarmletError
 from swarmlet.link.outbox import Outbox
+from swarmlet.model.compatibility import OLDEST_RELEASE, is_supported, mismatch_error
 from swarmlet.model.digest import sha256_hex
 
 #: The header by which coordinators recognise each other.
@@ -114,6 +116,18 @@ class PeerServer:
         """Return the members that have opened a connection."""
         return frozenset(self._lines)
 
+    def refuses(self, number: int) -> bool:
+        """Return whether a member is too old to share the log with this coordinator. For any thread."""
+        return not is_supported(self.versions.get(number, __version__))
+
+    def _record_version(self, number: int, version: str, address: str) -> None:
+        """Store the version of a member that connects; log once if it does not work with this one."""
+        is_news, self.versions[number] = self.versions.get(number) != version, version
+        if is_news and self.refuses(number):
+            step = f"upgrade all coordinators to {OLDEST_RELEASE} first, and then to {__version__}"
+            failure = mismatch_error(address=address, coordinator=version, peer=__version__, step=step)
+            logger.error("%s", failure.what, extra={"code": failure.code, "next": failure.next})
+
     async def _receive_messages(self, request: web.Request) -> web.StreamResponse:
         member, visitor = request.headers.get(MEMBER, ""), opener(request)
         if not (self.knows(request) and member.isascii() and member.isdigit()):
@@ -124,10 +138,12 @@ class PeerServer:
             return web.Response(status=403)
         if isinstance(visitor, Visitor):
             visitor.proven()
+        self._record_version(int(member), request.headers.get(VERSION, ""), request.remote or "")
+        if self.refuses(int(member)):
+            return web.Response(status=409)
         line = web.WebSocketResponse(heartbeat=HEARTBEAT_S, max_msg_size=LONGEST, compress=False)
         await line.prepare(request)
         outbox = self._lines[int(member)] = Outbox[bytes](WAITING)
-        self.versions[int(member)] = request.headers.get(VERSION, "")
         own = self._open.setdefault(request.app, set())
         if request.transport is not None:
             own.add(request.transport)

@@ -17,14 +17,10 @@ from swarmlet.coordinator.updating.own_program import OwnProgram
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.coordinator_updates import ProgramRequest, ProgramStatus
 from swarmlet.model.coordinators import CoordinatorRecord
-from swarmlet.model.updates import UpdateStatus
 
 _PATH: Final = "/group/program"
 #: Seconds in which a coordinator has to tell its status.
 _ANSWER_S: Final = 10.0
-_TOO_OLD: Final = UpdateStatus(
-    refusal="the coordinator is too old to update itself; install the new version on its machine by hand once"
-)
 
 
 class Programs:
@@ -34,7 +30,7 @@ class Programs:
         own: The program of this coordinator.
         others: The other coordinators.
         files: The uploaded files, among them those of a new version.
-        ear: Knows the versions of the others.
+        ear: Checks that requests come from coordinators.
     """
 
     def __init__(self, own: OwnProgram, others: OtherCoordinators, files: Files, ear: PeerServer) -> None:
@@ -60,8 +56,7 @@ class Programs:
         with contextlib.suppress(SwarmletError, TimeoutError):
             async with asyncio.timeout(_ANSWER_S):
                 return msgspec.json.decode(await self._others.get(other, _PATH), type=ProgramStatus)
-        version = self._ear.versions.get(other.number)
-        return ProgramStatus(version, _TOO_OLD) if version == "0.1.0" else None  # 83b5fb21
+        return None
 
     async def give(self, name: str, request: ProgramRequest) -> bool:
         """Pass a request on to another coordinator; returns and raises as :meth:`OwnProgram.take`."""

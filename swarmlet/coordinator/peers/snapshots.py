@@ -48,7 +48,7 @@ class Seen(msgspec.Struct, frozen=True):
     leads: bool
     members: tuple[int, ...]
     whole: bool
-    form: int = 11
+    form: int
 
 
 class Copies:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet._native import Quorum
@@ -26,12 +26,9 @@ from swarmlet.link.voting import Begin, Forget
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord, CoordinatorView, Part, VoterRecord
 from swarmlet.model.digest import sha256
-from swarmlet.model.features import VOTES
 from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST, NodeState
 
-#: The first format of the database with the commands of this file.
-FORM: Final = 12
 #: Seconds for which a silent node keeps its vote while another one could have it.
 _PATIENCE_S: Final = 600.0
 #: Seconds between two messages about the entries of every coordinator, and of waiting until all have them.
@@ -55,8 +52,6 @@ class Shared(NamedTuple):
     #: Returns the other coordinators, and all coordinators.
     others: Callable[[], tuple[CoordinatorRecord, ...]]
     coordinators: Callable[[], Collection[CoordinatorRecord]]
-    #: Raises an error unless all coordinators support a format of the database.
-    known: Callable[[int], Awaitable[None]]
 
 
 class VotingNodes:
@@ -64,7 +59,7 @@ class VotingNodes:
 
     def __init__(self, shared: Shared, ballots: Ballots, authority: bytes) -> None:
         self._store, self._quorum, self._leadership, self._clock = shared[:4]
-        self._others, self._coordinators, self._require_format = shared[4:]
+        self._others, self._coordinators = shared[4:]
         self._ballots = ballots
         #: Encrypts the log on nodes; only coordinators have the key that it is derived from.
         self._secret = sha256(b"swarmlet/votes/v1\0" + authority).digest()
@@ -150,8 +145,6 @@ class VotingNodes:
             is_gone = node is None or node.state in PAST
             if is_gone and voter.asked and await self._pass_on(voter):
                 return
-            # The device that got a vote from its predecessor may turn out to have an older agent.
-            is_gone |= number not in votes and VOTES not in cluster.features.get(voter.node_uid, (VOTES,))
             is_gone |= not voter.asked and node is not None and LONG_LEASE in node.labels
             is_spare = not voter.asked and number not in votes and (is_one_chosen or not needed)
             if is_gone or is_spare:
@@ -159,7 +152,7 @@ class VotingNodes:
                 return
         if needed and not self.records:
             hosts = {host for coordinator in self._coordinators() for host in hosts_of(coordinator)}
-            node_uid = steadiest(cluster.nodes.values(), cluster.features, cluster.ailments, hosts)
+            node_uid = steadiest(cluster.nodes.values(), cluster.agents, cluster.ailments, hosts)
             if node_uid is not None:
                 await self.give_vote(node_uid, asked=False)
                 logger.info("a node now votes in leader elections", extra={"node": cluster.called(node_uid)})
@@ -182,9 +175,8 @@ class VotingNodes:
         """Let a node keep the log, and vote once it has the log.
 
         Raises:
-            SwarmletError: It could not be recorded; ``SWL-736`` while a coordinator is of an older version.
+            SwarmletError: It could not be recorded.
         """
-        await self._require_format(FORM)
         number, leadership = new_number(), self._leadership
         command = self._give_command(number, node_uid, asked=asked, instead_of=instead_of)
         votes, standbys = (
@@ -302,25 +294,20 @@ async def chosen(cluster: ClusterState, name: str, clock: Clock) -> str:
     """Return the node that an administrator chose to vote; wait some seconds if it is expected to connect.
 
     Raises:
-        SwarmletError: ``SWL-605``: there is none of that name; ``SWL-735``: its agent cannot vote.
+        SwarmletError: ``SWL-605``: there is none of that name; ``SWL-735``: it has not connected.
     """
     end_s = clock.boot() + _RETURN_S
     while _is_expected(cluster, uid := _uid_of(cluster, name)) and clock.boot() < end_s:  # noqa: ASYNC110 - nobody tells
         await asyncio.sleep(0.05)
-    features = cluster.features.get(uid)
-    if features is None or VOTES not in features:
+    if not cluster.has_said_hello(uid):
         absence = "the node has not connected since this coordinator became the leader"
-        raise error(
-            Code.NODE_CANNOT_VOTE,
-            name=name,
-            detail=absence if features is None else "the node's agent is too old",
-        )
+        raise error(Code.NODE_CANNOT_VOTE, name=name, detail=absence)
     return uid
 
 
 def _is_expected(cluster: ClusterState, uid: str) -> bool:
     """Return whether a node that is not down has yet to connect to this leader."""
-    return uid not in cluster.features and cluster.nodes[uid].state is not NodeState.DOWN
+    return not cluster.has_said_hello(uid) and cluster.nodes[uid].state is not NodeState.DOWN
 
 
 def _uid_of(cluster: ClusterState, name: str) -> str:

@@ -257,9 +257,7 @@ class Watchdog:
 
     def _compare_clocks(self) -> None:
         parts = self._parts
-        reports = [
-            report for report in parts.peers.reports().values() if report is not leader_health.NO_REPORT
-        ]
+        reports = [*parts.peers.reports().values()]
         readings = [
             ClockReading(parts.machine.wall_ms(), clock_is_synchronised()),
             *(ClockReading(report.wall_ms, report.synchronised) for report in reports),

@@ -20,7 +20,6 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import Row, worth
 from swarmlet.coordinator.scheduling.spread import Spread
-from swarmlet.model.features import QUEUES
 from swarmlet.model.records import AssignmentRecord
 
 #: Why a node gets no more tasks of a batch for now.
@@ -267,7 +266,7 @@ class Candidates:
         limit = self._demand.most(facts)
         if limit is None or same < limit:
             return False
-        return same >= limit + ahead or bool(facts.strain) or QUEUES not in facts.features
+        return same >= limit + ahead or bool(facts.strain)
 
     def _push(self, node_ref: NodeRef, group: Group, usage: Usage) -> None:
         name, uid = node_ref

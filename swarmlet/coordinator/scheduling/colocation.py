@@ -222,7 +222,7 @@ def _both(one: Demand, other: Demand) -> Demand:
     first, second = one.resources, other.resources
     return one._replace(
         singleton=one.singleton or other.singleton,
-        needs=tuple(dict.fromkeys((*one.needs, *other.needs))),
+        permissions=one.permissions | other.permissions,
         node_type=one.node_type or other.node_type,
         constraints=tuple(dict.fromkeys((*one.constraints, *other.constraints))),
         resources=Resources(

@@ -14,8 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.feasibility.absent_agents import at_best
-from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, demand_of
+from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, at_best, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost

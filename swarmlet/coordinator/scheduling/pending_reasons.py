@@ -11,12 +11,12 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from swarmlet.coordinator.feasibility.absent_agents import at_best
 from swarmlet.coordinator.feasibility.facts import (
     Capacity,
     Demand,
     NodeFacts,
     Usage,
+    at_best,
     demand_of,
     without_cordon,
 )
@@ -27,14 +27,13 @@ from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes
 from swarmlet.coordinator.scheduling.volume_affinity import may_return
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
+from swarmlet.model.agent_facts import APART, CLOSED_ENGINES, HOST_PORTS, PRIVILEGED
 from swarmlet.model.causes import names_error
 from swarmlet.model.cloud import INTERRUPTIBLE
 from swarmlet.model.cloud import LABELS as CLOUD_LABELS
 from swarmlet.model.constraints import Constraint, label_of
 from swarmlet.model.devices import Lent, asked, entries_for, find_lent
 from swarmlet.model.engines import UPDATE_ENGINE
-from swarmlet.model.features import APART, CLOSED_ENGINES, OPENS, PRIVILEGED, START_DETAILS
-from swarmlet.model.features import names as every_feature
 from swarmlet.model.folders import share_command
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
@@ -168,9 +167,9 @@ class _Cure(NamedTuple):
     how: str
 
 
-def _enabled(facts: NodeFacts, feature: str) -> NodeFacts:
-    """Return a node with a feature that its owner can turn on; agents of ``c0fc4cf`` have none."""
-    return facts._replace(features=(*facts.features, feature)) if facts.features else facts
+def _enabled(facts: NodeFacts, permission: str) -> NodeFacts:
+    """Return a node with a permission that its owner can give."""
+    return facts._replace(agent=facts.agent._replace(facts=facts.agent.facts | {permission}))
 
 
 _START_ENGINE = (
@@ -205,7 +204,7 @@ _CURES = (
         f"stratoswarm nodes grant {{name}} --allow docker, and {_START_ENGINE}",
     ),
     _Cure(
-        lambda facts: _enabled(facts, OPENS),
+        lambda facts: _enabled(facts, HOST_PORTS),
         "add the port to SWARM_HOST_PORTS on {name}, and restart its agent",
     ),
     _Cure(
@@ -213,10 +212,10 @@ _CURES = (
         "run the agent on {name} as root and outside a container, so that it may change the routing",
     ),
     _Cure(
-        lambda facts: _enabled(facts, PRIVILEGED) if START_DETAILS in facts.features else facts,
+        lambda facts: _enabled(facts, PRIVILEGED),
         "on {name}, run  swarmlet privileged on",
     ),
-    _Cure(lambda facts: facts._replace(features=every_feature()), "update swarmlet on {name}"),
+    _Cure(lambda facts: facts._replace(agent=facts.agent._replace(update_step="")), "{update}"),
     _Cure(
         lambda facts: facts._replace(interruptible=False),
         "add a permanent node, or accept the risk of data loss: stratoswarm nodes label {name}"
@@ -256,7 +255,7 @@ def _node_remedy(cluster: ClusterState, demand: Demand) -> str:
             if _would_fit(demand, facts) or not _would_fit(demand, cure.cured(facts)):
                 continue
             for node in _nodes_meeting(cluster, demand, groups):
-                return cure.how.format(name=node.name)
+                return cure.how.format(name=node.name, update=facts.agent.update_step)
     return (
         _device_remedy(cluster, demand) or _folder_remedy(cluster, demand) or _label_remedy(cluster, demand)
     )
@@ -287,7 +286,7 @@ def _engine_remedy(cluster: ClusterState, demand: Demand) -> str:
             engine=True,
             docker=True,
             root=facts.root or not facts.docker,
-            features=tuple(name for name in facts.features if name not in CLOSED_ENGINES),
+            agent=facts.agent._replace(facts=facts.agent.facts - CLOSED_ENGINES),
         )
         if unused and _would_fit(demand, opened):
             for node in _nodes_meeting(cluster, demand, groups):

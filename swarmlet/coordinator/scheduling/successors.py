@@ -26,7 +26,6 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_live, is_well
-from swarmlet.model.features import FETCHES
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
@@ -222,12 +221,9 @@ class _Room:
         return ImageKey(self._workload.workload_id, self._workload.version, node_uid)
 
     def _with_image(self, node_uid: str) -> Successor:
-        """Return a successor on a node, which waits for all new images of its application.
-
-        Older agents cannot fetch them ahead.
-        """
+        """Return a successor on a node, which waits for all new images of its application."""
         workload = self._workload
-        can_tell = workload.spec.kind.needs_engine and FETCHES in self._cluster.features.get(node_uid, ())
+        can_tell = workload.spec.kind.needs_engine and self._cluster.has_said_hello(node_uid)
         if not can_tell or workload.rollout.phase is Phase.REVERTING:
             return Successor(node_uid)
         own = self._image_of(workload, node_uid)

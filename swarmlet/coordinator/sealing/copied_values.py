@@ -17,8 +17,6 @@ from swarmlet.model.steps import all_env
 from swarmlet.model.text import HIDDEN
 from swarmlet.model.workload import WorkloadSpec
 
-#: The first format of the database with marks.
-FORM: Final = 16
 #: Shorter values are not looked for: nearly every command has a 1 or an "on".
 SHORTEST: Final = 4
 #: Shorter values count only between other signs than letters and digits.

@@ -32,8 +32,8 @@ from swarmlet.coordinator.state.replicas import (
 )
 from swarmlet.coordinator.state.roster import Roster
 from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
+from swarmlet.model.agent_facts import UNKNOWN_AGENT, Agent, find_permissions
 from swarmlet.model.devices import Lent, plain
-from swarmlet.model.features import Feature, needs
 from swarmlet.model.health import Health
 from swarmlet.model.membership import PAST
 from swarmlet.model.people import PrincipalRecord
@@ -95,7 +95,7 @@ class ClusterState:
         self._is_here = is_here
         self._keys = keys
         self._unsealed_specs: dict[tuple[str, int], WorkloadSpec] = {}
-        self._node_specs: dict[tuple[str, int], tuple[WorkloadSpec, tuple[Feature, ...]]] = {}
+        self._node_specs: dict[tuple[str, int], tuple[WorkloadSpec, frozenset[str]]] = {}
         #: Versions of workloads other than the current one, by workload and version.
         self._versions: dict[str, dict[int, VersionRecord]] = {}
         #: Workloads whose replicas are being exchanged or moved.
@@ -127,9 +127,9 @@ class ClusterState:
         #: Since when each replica lacks a port; 0 if it may have lacked it before this coordinator started.
         self.closed_ms: dict[str, int] = {}
         self._devices: dict[str, tuple[Lent, ...]] = {}
-        #: The features of the agent of each node that sent a hello since the start (``model/features.py``).
-        #: Only such a node is ready, so every placement has the features.
-        self.features: dict[str, tuple[str, ...]] = {}
+        #: The agent of each node that has said hello since this coordinator became the leader. Only such a
+        #: node is ready, so every placement knows its agent.
+        self.agents: dict[str, Agent] = {}
         #: Connected nodes whose certificate has expired; they get new replicas again once it is renewed.
         self.overdue: set[str] = set()
         self.generations: dict[str, int] = {}
@@ -264,11 +264,19 @@ class ClusterState:
         self._ungrouped.add(node_uid)
         self._changed_nodes.add(node_uid)
 
-    def put_features(self, node_uid: str, features: tuple[str, ...]) -> None:
-        """Store the features of a node's agent."""
-        if self.features.get(node_uid) == features:
+    def has_said_hello(self, node_uid: str) -> bool:
+        """Return whether a node has connected since this coordinator became the leader."""
+        return node_uid in self.agents
+
+    def agent_of(self, node_uid: str) -> Agent:
+        """Return what is known of a node's agent."""
+        return self.agents.get(node_uid, UNKNOWN_AGENT)
+
+    def put_agent(self, node_uid: str, agent: Agent) -> None:
+        """Store what the agent of a node has said of itself."""
+        if self.agents.get(node_uid) == agent:
             return
-        self.features[node_uid] = features
+        self.agents[node_uid] = agent
         self._ungrouped.add(node_uid)
         self._changed_nodes.add(node_uid)
 
@@ -285,12 +293,12 @@ class ClusterState:
         if node is None or node.state in PAST:
             self._groups.drop(node_uid)
             return
-        health, features = self.health.get(node_uid, Health.OK), self.features.get(node_uid, ())
+        health, agent = self.health.get(node_uid, Health.OK), self.agent_of(node_uid)
         ailments = self.ailments.get(node_uid, ())
         overdue, lent = node_uid in self.overdue, self.devices(node_uid)
         shares_ports = self._is_here(node.boot_id, node.seen)
         facts = facts_of(
-            node, health, features, overdue=overdue, ailments=ailments, lent=lent, here=shares_ports
+            node, health, agent, overdue=overdue, ailments=ailments, lent=lent, here=shares_ports
         )
         self._groups.put(NodeRef(node.name, node_uid), facts, self.usage(node_uid))
 
@@ -441,7 +449,7 @@ class ClusterState:
             self.loads.drop(NodeRef(node.name, node_uid))
         self._groups.drop(node_uid)
         self.conditions.drop(node_uid)
-        reported = (self.health, self.ailments, self._devices, self.features)
+        reported = (self.health, self.ailments, self._devices, self.agents)
         for table in (*reported, self.generations, self._ended_on, self._live_on, self._usage):
             table.pop(node_uid, None)
         for marked in (self.overdue, self._ungrouped, self._changed_nodes):
@@ -535,14 +543,14 @@ class ClusterState:
 
     def sent_spec(self, record: AssignmentRecord) -> WorkloadSpec:
         """Return the specification that a node gets for an assignment."""
-        return self.sent_spec_and_features(record)[0]
+        return self.sent_spec_and_permissions(record)[0]
 
-    def sent_spec_and_features(self, record: AssignmentRecord) -> tuple[WorkloadSpec, tuple[Feature, ...]]:
-        """Return the specification that a node gets for an assignment, and the features that it needs."""
+    def sent_spec_and_permissions(self, record: AssignmentRecord) -> tuple[WorkloadSpec, frozenset[str]]:
+        """Return the specification that a node gets for an assignment, and the permissions that it needs."""
         key = record.workload_id, record.version
         if key not in self._node_specs:
             spec = for_node(self.whole_spec(*key))
-            self._node_specs[key] = spec, needs(spec)
+            self._node_specs[key] = spec, find_permissions(spec)
         return self._node_specs[key]
 
     def of_workload(self, workload_id: str) -> list[AssignmentRecord]:

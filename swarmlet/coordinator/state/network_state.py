@@ -22,7 +22,6 @@ from swarmlet.coordinator.state.targets import Backend, Target, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
-from swarmlet.model.features import NETWORK
 from swarmlet.model.membership import ONLINE, PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.spec import Port
@@ -36,9 +35,9 @@ _MOST_REACHED: Final = 2000
 
 
 def opens_ports(cluster: ClusterState, node_uid: str) -> bool:
-    """Return whether a node's owner allows published ports there, and its agent knows them."""
+    """Return whether a node's owner allows published ports there, and the node has said hello."""
     node = cluster.nodes.get(node_uid)
-    return node is not None and "ports" in node.capabilities and NETWORK in cluster.features.get(node_uid, ())
+    return node is not None and "ports" in node.capabilities and cluster.has_said_hello(node_uid)
 
 
 class NetworkState:

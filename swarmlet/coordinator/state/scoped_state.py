@@ -90,7 +90,7 @@ class Section(ClusterState):
         super().__init__(whole.cluster)
         self.homes = _WholeHomes(whole.homes)
         # Shared, because they are read only by uids of nodes in the section.
-        self.health, self.ailments, self.features = whole.health, whole.ailments, whole.features
+        self.health, self.ailments, self.agents = whole.health, whole.ailments, whole.agents
         self.listening, self.closed_ports = whole.listening, whole.closed_ports
         self._seen_changes = -1
         for node in whole.nodes.values():

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import sqlite3
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.store.effects import Effects
-
-#: The format of the database from which it has the table.
-FORM: Final = 18
 
 
 class Dismissal(NamedTuple):

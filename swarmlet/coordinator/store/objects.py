@@ -23,8 +23,6 @@ from swarmlet.coordinator.store.work_commands import (
 )
 from swarmlet.errors import Code, error
 
-#: The first format of the database with objects.
-FORM: Final = 15
 #: Most objects of a cluster, and their most bytes together: a coordinator that kubectl asks holds them all.
 MOST_OBJECTS: Final = 5000
 MOST_BYTES: Final = 16 << 20

@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 import sqlite3
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
-
-#: The format of the database from which it has the table.
-FORM: Final = 19
-#: The format from which coordinators can read a text with its source and the marks of its workloads.
-MARKS_FORM: Final = 20
 
 
 class Pasted(NamedTuple):

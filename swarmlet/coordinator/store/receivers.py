@@ -11,8 +11,6 @@ from swarmlet.coordinator.store.commands import Notice, RecordNotices, RemoveRec
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.errors import Code, error, invalid_request
 
-#: The format of the database from which it has the tables.
-FORM: Final = 19
 MOST_RECEIVERS: Final = 20
 
 

@@ -16,8 +16,6 @@ from swarmlet.model.rollout import Rollout
 from swarmlet.model.workload import files_of
 
 MOST: Final = 10
-#: The format of the database from which coordinators know ``History`` and ``Adjust.lasting``.
-HISTORY_FORM: Final = 21
 #: Bytes of the largest file that the cluster keeps for an earlier version alone.
 LARGEST_FILE: Final = 1_000_000
 

@@ -8,7 +8,7 @@ from swarmlet.coordinator.store.command import Command
 from swarmlet.model.node_updates import NodeUpdateRequest, Stage
 from swarmlet.model.releases import Release
 
-#: The first format of the database with these commands.
+#: The first format of the database with the tables of updates.
 FORM: Final = 13
 
 

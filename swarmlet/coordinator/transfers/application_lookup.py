@@ -17,7 +17,7 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import WorkloadSpec, pinned_image
+from swarmlet.model.workload import WorkloadSpec
 
 
 class Application(NamedTuple):
@@ -68,12 +68,7 @@ def home_for(cluster: ClusterState, replicas: Iterable[tuple[str, int]]) -> Node
 
 def owner_of(spec: WorkloadSpec, replica: int, place: int | str) -> Owner:
     """Return a replica as a transfer names it; ``place`` is its rank among all, or names its node."""
-    image = None
-    if spec.kind.needs_engine:
-        image = WorkloadSpec(
-            name="", kind=spec.kind, image=pinned_image(spec), pushed=spec.pushed, user=spec.user
-        )
-    return Owner(spec.name, replica, f"volumes/{spec.own_name}/{place}", image)
+    return Owner(spec.name, replica, f"volumes/{spec.own_name}/{place}")
 
 
 def owners_by_node(cluster: ClusterState, application: Application) -> dict[str, tuple[Owner, ...]]:

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
-import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
 from itertools import islice
-from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 import msgspec
@@ -20,7 +17,7 @@ from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import (
     AnyTarget,
@@ -31,18 +28,13 @@ from swarmlet.link.stream_targets import (
     UploadPart,
 )
 from swarmlet.model.backups import INTERRUPTED
-from swarmlet.model.features import BACKUP_PARTS
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import is_digest
 from swarmlet.model.records import NodeRecord
 from swarmlet.transfer.archive import check_archive
-from swarmlet.transfer.backup_fetch import write_backup
 from swarmlet.transfer.backup_folder import BACKUP_NAME, reading
 from swarmlet.transfer.backup_parts import MOST_TEXT, Summary, receive_bytes, send_part, summary_of
-from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK
-from swarmlet.transfer.receiver import receive
-from swarmlet.transfer.staging import staging, unwritable
 from swarmlet.transfer.threads import in_thread
 
 #: The pieces of an upload that are stored at once, and the most of a summary.
@@ -102,17 +94,13 @@ def unless_down(steps: Steps, node: NodeRecord, target: AnyTarget) -> Open:
 
 
 @contextlib.asynccontextmanager
-async def in_folder(  # noqa: PLR0913 - the parts of a job
-    steps: Steps, lender: NodeRecord, wanted: FetchTarget, scratch: Path, job: Job, *, early: bool
+async def in_folder(
+    steps: Steps, lender: NodeRecord, wanted: FetchTarget, job: Job, *, early: bool
 ) -> AsyncIterator[BackupSource]:
-    """Yield a backup of a lent folder. Its node checks it; that of an older agent is copied here.
+    """Yield a backup of a lent folder, which its node checks.
 
     With ``early`` the check goes on during the block, and explains a failure that damage may have caused.
     """
-    if BACKUP_PARTS not in steps.cluster.features.get(lender.node_uid, ()):
-        async with _fetched(steps, unless_down(steps, lender, wanted), scratch, job) as source:
-            yield source
-        return
 
     def sender(name: str, part: BackupPart, *, early: bool = early) -> Open:
         return unless_down(steps, lender, BackupPartTarget(name, wanted.folder, part, early))
@@ -172,42 +160,3 @@ async def in_file(file: IO[bytes], name: str, job: Job) -> BackupSource:
     loop = asyncio.get_running_loop()
     job.report(CHECKS)
     return await in_thread(check)
-
-
-@contextlib.asynccontextmanager
-async def _fetched(steps: Steps, sender: Open, scratch: Path, job: Job) -> AsyncIterator[BackupSource]:
-    """Yield a backup that was copied to the coordinator; it is a file without a name meanwhile."""
-    path, loop = str(scratch / job.view.id), asyncio.get_running_loop()
-
-    def progress(done: int, size: int) -> None:
-        loop.call_soon_threadsafe(job.progress, done, size)
-
-    def take(channel: Channel) -> None:
-        with staging(path) as staged:
-            receive(channel, staged, on_progress=progress)
-
-    def write(file: IO[bytes]) -> str:
-        with staging(path) as staged:
-            return write_backup(staged, file)
-
-    with contextlib.ExitStack() as stack:
-        try:
-            await asyncio.to_thread(scratch.mkdir, 0o700, exist_ok=True)
-            file = stack.enter_context(tempfile.TemporaryFile(dir=scratch))
-            job.report("reading the backup")
-            await node_copy.copy(sender, local_end(take), steps.clock, PATIENCE_S)
-            name = await in_thread(partial(write, file))
-        except OSError as failure:
-            raise unwritable(path, failure) from failure
-        except SwarmletError as failure:
-            if failure.code != Code.NO_ROOM_FOR_COPY:
-                raise
-            detail = f"the coordinator has no disk space for the backup: {failure.fields['detail']}"
-            raise invalid_request(
-                detail,
-                "update the agent that shares the host folder, so that the restore needs no space on the"
-                " coordinator",
-            ) from None
-        finally:
-            await asyncio.shield(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))
-        yield await in_file(file, name, job)

@@ -14,6 +14,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import oldest_first, shown_name
+from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.transfers.application_lookup import node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
@@ -150,7 +151,9 @@ def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
                 "a one-off command is still using the volumes; wait until it exits, or run  stratoswarm stop"
                 f" {spec.name}"
             )
-    if reason := why_split(cluster, {row.workload_id: row for row, _ in unit.members}.values()):
+    rows = {row.workload_id: row for row, _ in unit.members}.values()
+    # A move that fails could not go back to an outdated agent.
+    if reason := why_split(cluster, rows) or why_outdated(cluster, unit.source):
         return reason
     # Before any advice to remove earlier data: it may be the only copy that is left.
     if reason := why_incomplete(cluster, unit.members) or why_unreachable(cluster, unit.source):

@@ -15,10 +15,10 @@ from typing import Final
 from swarmlet.coordinator.scheduling.updates.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
 from swarmlet.coordinator.transfers.application_lookup import volumes_on
-from swarmlet.coordinator.transfers.backups import why_incomplete, why_inexact
+from swarmlet.coordinator.transfers.backups import why_incomplete
 from swarmlet.coordinator.transfers.images import bring_images, pin_images
 from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.move_plans import Unit, removal, unit_of
+from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import (
@@ -78,7 +78,7 @@ class Move:
         self._job.report(f"{name} is starting on {target.name}")
         reason = await self._why_unwell(well)
         if not reason:
-            await self._remove_original(source)
+            await self._remove_volumes(source)
             self._job.report(f"{name} runs on {target.name}, with its data")
             return
         if self._silence():
@@ -91,7 +91,7 @@ class Move:
             raise self._failed(
                 reason, f"{state}; {source.name} still has the data from before the move"
             ) from failure
-        await self._remove_original(target)
+        await self._remove_volumes(target)
         raise self._failed(
             reason, f"it moved back to {source.name}, with all the data that it wrote in the meantime"
         )
@@ -257,15 +257,6 @@ class Move:
                     (f"{row.spec.own_name}: {record.reason or 'it does not get well'}", has_failed)
                 )
         return max(troubles, key=lambda trouble: (trouble[1], bool(trouble[0])))
-
-    async def _remove_original(self, node: NodeRecord) -> None:
-        """Remove the volumes that were copied, unless an agent cannot tell whether their copy is the same."""
-        inexact = filter(None, (why_inexact(self._cluster, one) for one in (self._source, self._target)))
-        if reason := next(inexact, ""):
-            commands = removal(self._unit, self._cluster.nodes[node.node_uid])
-            self._job.warn(f"{reason}. The original data stays on {node.name} until you run:  {commands}")
-        else:
-            await self._remove_volumes(node)
 
     async def _remove_volumes(self, node: NodeRecord) -> None:
         """Remove the volumes that the replicas no longer use; those of a node that is away stay."""

@@ -55,7 +55,7 @@ def new_pins(
 
 def _is_there(cluster: ClusterState, node: NodeRecord) -> bool:
     """Return whether a node has connected, and is not down: a restored cluster waits for lost nodes."""
-    return node.state in ONLINE and node.node_uid in cluster.features
+    return node.state in ONLINE and cluster.has_said_hello(node.node_uid)
 
 
 def _other_node(

@@ -13,6 +13,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
+from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import home_for, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
@@ -141,7 +142,7 @@ def nodes_for(
             chosen |= dict.fromkeys(group, _node_for(cluster, pool, group, wanted))
         nodes[tree] = chosen[key]
     for tree, node in nodes.items():
-        if reason := why_unreachable(cluster, node):
+        if reason := why_unreachable(cluster, node) or why_outdated(cluster, node):
             group = group_of(specs, (restored[tree].workload, restored[tree].replica))
             to = _name_of(stand_in(cluster, pool, group.values(), node))
             raise error(Code.TRANSFER_FAILED, detail=f"{reason};  --to {to}  restores on another node")

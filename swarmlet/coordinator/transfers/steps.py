@@ -19,6 +19,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.old_copies import without_late_uses
+from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
@@ -116,7 +117,7 @@ class Steps:
         async def watch() -> None:
             while True:
                 await asyncio.sleep(_PROGRESS_S)
-                with contextlib.suppress(SwarmletError):  # an older agent does not tell
+                with contextlib.suppress(SwarmletError):  # the copy itself reports a node that is away
                     on_progress(*await self.ask(node_uid, ProgressTarget(name), tuple[int, int]))
 
         task = asyncio.ensure_future(watch())
@@ -132,8 +133,11 @@ class Steps:
         No hold is stored: if this coordinator ends, the next one starts the replicas where their data is.
 
         Raises:
-            SwarmletError: ``SWL-576``: a replica does not end.
+            SwarmletError: ``SWL-576``: a replica does not end, or its node could not start it again.
         """
+        for record in filter(is_live, self.records(replicas)):
+            if outdated := why_outdated(self.cluster, self.cluster.nodes[record.node_uid]):
+                raise error(Code.TRANSFER_FAILED, detail=outdated)
         ids = {workload_id for workload_id, _ in replicas}
         try:
             self._hold(dict.fromkeys(ids, reason))

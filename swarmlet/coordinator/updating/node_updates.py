@@ -28,7 +28,6 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.update_commands import (
-    FORM,
     NodeUpdateCommand,
     RetryNodeUpdate,
     StartNodeUpdate,
@@ -75,8 +74,8 @@ logger = logging.getLogger(__name__)
 class Company(Protocol):
     """The other coordinators: ``peers/group.py``, which layers above own."""
 
-    async def prepare(self, form: int, digests: Iterable[str]) -> None:
-        """Return once the others know the commands of a database format, and enough have these files."""
+    async def spread_files(self, digests: Iterable[str]) -> None:
+        """Return once enough coordinators have these files."""
         ...
 
     def node_votes(self) -> tuple[Collection[str], int]:
@@ -144,7 +143,7 @@ class NodeUpdates:
             return replace(planned, state=UpdateState.PLANNED, update_id="")
         await asyncio.to_thread(offer, self._parts.content, agents)
         if self._parts.company is not None:
-            await self._parts.company.prepare(FORM, (release.sha256 for release in releases))
+            await self._parts.company.spread_files(release.sha256 for release in releases)
         async with self._deciding:
             before = await self._view()
             if is_under_way(before):

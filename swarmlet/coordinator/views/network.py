@@ -26,7 +26,6 @@ from swarmlet.coordinator.state.service_directory import (
 )
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves
 from swarmlet.link.network_messages import Names, NetworkReport, route_ports
-from swarmlet.model.features import NETWORK
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -161,8 +160,6 @@ def _reached(cluster: ClusterState, network: NetworkState, target: Target) -> tu
             f" {_listed(wanted - {0}) or 'its  targetPort'}"
         )
         outcome = _Outcome.WRONG_PORT
-    elif not any(NETWORK in whole.features.get(record.node_uid, ()) for record in well):
-        why = "the agents on that workload's nodes are too old for service names"
     elif target.row.spec.kind.needs_engine:
         why = "that workload listens on no TCP port, or only on 127.0.0.1"
     else:
@@ -212,11 +209,8 @@ def _problems(
     others = [target for target in targets if not _is_visible(cluster, target)]
     hidden = {_letters(name) for target in others for name in (target.service, *target.names)}
     nodes = defaultdict[str, list[str]](list)
-    is_member = network.directory.is_member(row)
     for node_uid in cluster.replicas(row.workload_id).homes.keys() & cluster.nodes.keys():
         texts = reports[node_uid].problems if node_uid in reports else ()
-        if is_member and NETWORK not in cluster.features.get(node_uid, (NETWORK,)):
-            texts = ("service names do not work across nodes: the agent is too old",)
         for text in texts:
             nodes[text].append(cluster.called(node_uid))
     for text, names in sorted(nodes.items()):

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.coordinator.feasibility.filters import OVERDUE
 from swarmlet.coordinator.joining.admission_rules import GRACE_MS, counts_from_ms
 from swarmlet.coordinator.joining.pairings import Pairing
 from swarmlet.model.brief_views import MeshNodeView, NodeRow, TokenRow
+from swarmlet.model.compatibility import REINSTALL_AGENT, is_supported
 from swarmlet.model.constraints import labels_of
 from swarmlet.model.health import Reading
 from swarmlet.model.low_data import LEASE_MS, LONG_LEASE
@@ -225,12 +226,22 @@ def _next_step(node: NodeRecord, now_ms: int, ailments: tuple[str, ...]) -> str:
             f" stratoswarm nodes readmit {node.name}"
         )
     if node.state is not NodeState.READY:
-        return (node.state is NodeState.DOWN and _step_in_cloud(node)) or _NEXT_STEP[node.state]
+        return (
+            _step_for_version(node)
+            or (node.state is NodeState.DOWN and _step_in_cloud(node))
+            or _NEXT_STEP[node.state]
+        )
     if node.availability is not Availability.ACTIVE:
         return f"to allow new workloads on the node: stratoswarm nodes uncordon {node.name}"
     if not is_ill(ailments):
         return ""
     return f"{advice(ailments)}; for details, run  swarmlet health  on the node".lstrip("; ")
+
+
+def _step_for_version(node: NodeRecord) -> str:
+    """Return the next step for a member that is away, if the coordinator refuses the version of its agent."""
+    is_refused = node.state not in PAST and not is_supported(node.version)
+    return f"the agent {node.version} does not work with {__version__}; {REINSTALL_AGENT}" * is_refused
 
 
 def _step_in_cloud(node: NodeRecord) -> str:

@@ -36,6 +36,6 @@ def with_engine_fix(node: NodeView, cluster: ClusterState) -> NodeView:
     unused = unused_engine(
         answers=node.profile.container_engine is not None,
         is_allowed="docker" in node.capabilities,
-        features=cluster.features.get(node.node_uid, ()),
+        facts=cluster.agent_of(node.node_uid).facts,
     )
     return node if unused is None else replace(node, engine_fix=unused.fix.format(name=node.name))

@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose import assembly, env_files, host_access, leniency, refusals, to_deploy_file
+from swarmlet.manifests.compose import assembly, env_files, host_access, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
@@ -23,8 +23,6 @@ from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
-from swarmlet.model.spec import Mode
-from swarmlet.model.states import WorkloadState
 from swarmlet.model.workload import privileges_of
 
 #: The files that Compose looks for, in its order, and those that it lays over them.
@@ -197,7 +195,6 @@ class Project:
             taken=self._taken,
             privileged=self._is_privileged,
             privileged_too=privileged_too,
-            tasks=self._tasks,
             without=self.options.without,
         )
         needed = [build for build in converted.builds.values() if self.options.build or not build.image]
@@ -230,13 +227,6 @@ class Project:
             )
             lost.append(self.unlent[0]._replace(text=notice))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
-
-    def _tasks(self, app: str) -> set[str]:
-        """Return the tasks of an application that nobody has stopped."""
-        own = (
-            one for one in self._facts.all_workloads if one.spec.app == app and one.spec.mode is Mode.BATCH
-        )
-        return {one.spec.own_name for one in own if one.state is not WorkloadState.STOPPED}
 
     def _is_privileged(self, app: str) -> bool:
         """Return whether the user says so, or else the application is privileged and keeps its privileges."""
@@ -320,12 +310,6 @@ class Project:
     def leave_out(self, faults: Iterable[Fault], keys: Collection[str]) -> bool:
         """Leave refused values of some keys out of the project; return whether there were any."""
         self.root, notices = refusals.leave_out(self.root, faults, keys, self._spare)
-        self._lost += notices
-        return bool(notices)
-
-    def leave_out_lenient(self, faults: Iterable[Fault]) -> bool:
-        """Leave out refused values that stop no deployment; return whether there were any."""
-        self.root, notices = leniency.leave_out(self.root, faults)
         self._lost += notices
         return bool(notices)
 

@@ -36,7 +36,6 @@ class Key(NamedTuple):
         silent: Whether it changes nothing here, or is read together with other keys.
         flags: The options of ``docker run`` that have the same value.
         optional: Whether ``deploy --without`` may leave out its refused values; many programs run without.
-        lenient: Whether a refused value is left out with a warning, because ``83b5fb21`` never read the key.
         ignored: The warning for a key that is ignored, if there is more to say than that.
     """
 
@@ -47,7 +46,6 @@ class Key(NamedTuple):
     silent: bool = False
     flags: str = ""
     optional: bool = False
-    lenient: bool = False
     ignored: Difference | None = None
 
 
@@ -73,7 +71,7 @@ _ROWS: Final = (
     Key("cpus", Form.AMOUNT, method="_on_cpus", flags="cpus"),
     Key("cpuset", flags="cpuset-cpus", ignored=Difference.PROCESSORS),
     Key("credential_spec", optional=True, ignored=Difference.SANDBOX),
-    Key("depends_on", Form.NAMES, method="_on_depends_on", lenient=True),
+    Key("depends_on", Form.NAMES, method="_on_depends_on"),
     Key("deploy", method="_on_deploy"),
     Key("develop", silent=True),
     Key(
@@ -95,13 +93,13 @@ _ROWS: Final = (
     Key("expose", Form.LIST, method="_on_expose", flags="expose"),
     Key("extends", silent=True),
     Key("external_links", Form.LIST, flags="link", ignored=Difference.EXTERNAL_LINKS),
-    Key("extra_hosts", Form.LIST, method="_on_extra_hosts", flags="add-host", lenient=True),
+    Key("extra_hosts", Form.LIST, method="_on_extra_hosts", flags="add-host"),
     Key("gpus", method="_on_gpus", optional=True),
     Key("group_add", Form.LIST, flags="group-add", optional=True, ignored=Difference.GROUPS),
     Key("healthcheck", method="_on_healthcheck"),
-    Key("hostname", method="_on_hostname", flags="hostname", lenient=True),
+    Key("hostname", method="_on_hostname", flags="hostname"),
     Key("image", to="image"),
-    Key("init", Form.SWITCH, to="container.init", flags="init", lenient=True),
+    Key("init", Form.SWITCH, to="container.init", flags="init"),
     Key("ipc", method="_on_namespace", flags="ipc", optional=True),
     Key("isolation", ignored=Difference.SANDBOX),
     Key("label_file", Form.STRINGS, silent=True),
@@ -122,7 +120,7 @@ _ROWS: Final = (
     Key("oom_kill_disable", Form.SWITCH, flags="oom-kill-disable", ignored=Difference.SWAP),
     Key("oom_score_adj", Form.AMOUNT, flags="oom-score-adj", ignored=Difference.SWAP),
     Key("pid", method="_on_namespace", flags="pid", optional=True),
-    Key("pids_limit", method="_on_pids_limit", flags="pids-limit", lenient=True),
+    Key("pids_limit", method="_on_pids_limit", flags="pids-limit"),
     Key("platform", method="_on_platform", flags="platform"),
     Key("ports", Form.LIST, method="_on_ports", flags="publish"),
     Key("post_start", ignored=Difference.HOOKS),
@@ -133,21 +131,21 @@ _ROWS: Final = (
     Key("provider", ignored=Difference.PLUGINS),
     Key("pull_policy", method="_on_pull_policy", flags="pull"),
     Key("pull_refresh_after", ignored=Difference.REFRESH),
-    Key("read_only", Form.SWITCH, to="container.read_only", flags="read-only", lenient=True),
+    Key("read_only", Form.SWITCH, to="container.read_only", flags="read-only"),
     Key("restart", method="_on_restart", flags="restart"),
     Key("runtime", flags="runtime", optional=True, ignored=Difference.SANDBOX),
     Key("scale", to="replicas"),
     Key("secrets", method="_on_secrets"),
     Key("security_opt", Form.LIST, method="_on_security_opt", flags="security-opt", optional=True),
-    Key("shm_size", Form.AMOUNT, method="_on_shm_size", flags="shm-size", lenient=True),
-    Key("stdin_open", Form.SWITCH, to="container.stdin", flags="interactive", lenient=True),
+    Key("shm_size", Form.AMOUNT, method="_on_shm_size", flags="shm-size"),
+    Key("stdin_open", Form.SWITCH, to="container.stdin", flags="interactive"),
     Key("stop_grace_period", method="_on_stop_grace_period"),
     Key("stop_signal", to="stop_signal", flags="stop-signal"),
     Key("storage_opt", ignored=Difference.DISKS),
-    Key("sysctls", Form.PAIRS, method="_on_sysctls", flags="sysctl", optional=True, lenient=True),
+    Key("sysctls", Form.PAIRS, method="_on_sysctls", flags="sysctl", optional=True),
     Key("tmpfs", Form.STRINGS, method="_on_tmpfs", flags="tmpfs"),
-    Key("tty", Form.SWITCH, method="_on_tty", flags="tty", lenient=True),
-    Key("ulimits", method="_on_ulimits", lenient=True),
+    Key("tty", Form.SWITCH, method="_on_tty", flags="tty"),
+    Key("ulimits", method="_on_ulimits"),
     Key("use_api_socket", Form.SWITCH, optional=True, ignored=Difference.PLUGINS),
     Key("user", to="user", flags="user"),
     Key("userns_mode", method="_on_namespace", flags="userns", optional=True),
@@ -156,7 +154,7 @@ _ROWS: Final = (
     Key("volume_driver"),
     Key("volumes", Form.LIST, method="_on_volumes", flags="volume", optional=True),
     Key("volumes_from", method="_on_volumes_from"),
-    Key("working_dir", to="container.directory", flags="workdir", lenient=True),
+    Key("working_dir", to="container.directory", flags="workdir"),
     Key("x-backup", to="backup"),
     Key("x-domain", silent=True),
     Key("x-domains", silent=True),

@@ -84,7 +84,6 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     privileged: Callable[[str], bool] = lambda _app: False,
     privileged_too: Collection[str] = (),
     without: Collection[str] = (),
-    tasks: Callable[[str], Collection[str]] = lambda _app: (),
 ) -> Converted:
     """Return what a Compose file asks for.
 
@@ -99,7 +98,6 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         privileged: Returns whether the named application gets the access to its host that it asks for.
         privileged_too: As in ``ProjectContext``.
         without: The keys whose refused values are left out, and the services that are.
-        tasks: Returns the workloads of the named application that are deployed as tasks.
 
     Raises:
         TooLargeError: It has too many services, or they grow too large.
@@ -136,8 +134,8 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     )
     ending = set(_awaited(services, "service_completed_successfully"))
     readers = {name: Service(name, value, context, ends=name in ending) for name, value in running.items()}
-    for name in _servers(running) - ending:  # one that an earlier version made a task stays that
-        readers[name].is_server = to_node_name(name) not in tasks(text_of(app))
+    for name in _servers(running) - ending:
+        readers[name].is_server = True
     builds: dict[str, Build] = {}
     workloads, implied = _workloads(running, readers, context, builds)
     readers = {name: readers[name] for name in workloads}

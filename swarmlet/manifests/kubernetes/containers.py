@@ -111,17 +111,8 @@ def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
                 f"root keeps {few(kept, 3)}: the first container and the init containers have the same"
                 " capabilities, so drop them in all, or set runAsUser"
             )
-    if not common:
-        return
-    drop = fields[0].at("drop")
-    if why := draft.why_as_before(
-        drop,
-        "root no longer has these capabilities",
-        lambda spec: not (spec.container and spec.container.cap_drop),
-    ):
-        drop.warn(f"is ignored: root keeps its capabilities {why}")
-    else:
-        draft.put("container.cap_drop", sorted(common), drop)
+    if common:
+        draft.put("container.cap_drop", sorted(common), fields[0].at("drop"))
 
 
 def _may_be_root(pod: Pod, container: Part) -> bool:

@@ -14,13 +14,12 @@ from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert_all, deployment
-from swarmlet.manifests.kubernetes.deployed import Deployed, renewed_by_deploy
+from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.files import Objects
 from swarmlet.manifests.kubernetes.names import Key, key_of, pod_of, secret_name, workload_name
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import data_of
 from swarmlet.manifests.options import LoadOptions
-from swarmlet.model.membership import PAST
 from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
@@ -89,17 +88,10 @@ class Manifests:
     def _converted(self, facts: Facts, options: LoadOptions) -> dict[Key, Converted]:
         manifests = self._objects.manifests
         self._running = facts.running
-        named = {(key.namespace, workload_name(key.name)) for key in manifests}
-        others = (item.spec for item in self._running if (item.spec.app, pod_of(item.spec)[0]) not in named)
         conversion = Options(
             together=options.together or (False if options.spread else None),
-            # A workload with further names has a Service, which these files do not show.
-            running_together={
-                spec.app for spec in others if spec.together and spec.together.names[1:] and not options.prune
-            },
             without=options.without,
             deployed=_deployed(facts),
-            renewed=renewed_by_deploy(manifests),
             own_without=dict.fromkeys(self._stored.keys() - manifests.keys(), ()),
             may_lack_secrets=True,
         )
@@ -211,7 +203,6 @@ def _deployed(facts: Facts) -> Deployed:
         running=(item.spec for item in facts.running if item.state not in stopped),
         ended=(item.spec for item in every if item.state not in stopped),
         stopped=(item.spec for item in every),
-        versions=(facts.version, *(node.version for node in facts.nodes if node.state not in PAST)),
     )
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -15,7 +14,6 @@ from swarmlet.manifests.kubernetes.namespaces import Namespace
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.validation import refusals, workload_spec
-from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: An option of ``run``, which the coordinator's sentences name beside a field.
@@ -83,25 +81,6 @@ class Draft:
     def identity(self) -> tuple[str, str]:
         """The namespace and the name of the container's workload; a step belongs to the first."""
         return self.pod.key.namespace, self.fields.get("name", self.pod.workload_names[0])
-
-    def why_as_before(self, origin: Part, news: str, lacks: Callable[[WorkloadSpec], bool]) -> str:
-        """Return why a workload does without what ``32b09f17`` did not give it; empty if it gets it.
-
-        ``news`` is the warning for a deployed workload that ``lacks`` it, and gets it now.
-        """
-        options = self.sources.namespace.options
-        present = options.deployed.present.get(self.identity)
-        if present is not None and not lacks(present):
-            return ""
-        if not options.deployed.is_updated:
-            return "until the coordinator and all agents run 0.3.0 or newer"
-        if present is not None:
-            if self.pod.key not in options.renewed:
-                return (
-                    "as in the existing deployment, until you change the pod with kubectl or create it again"
-                )
-            origin.warn(f"after this change, {news}")
-        return ""
 
     def put(self, path: str, value: Any, origin: Part) -> None:
         """Set a field; ``path`` has dots between its names."""

@@ -24,12 +24,9 @@ _TOO_MANY: Final = (
 
 
 def set_domains(draft: Draft) -> None:
-    """Set the domains of a pod at its first container; beside ``32b09f17`` only if it has some already."""
+    """Set the domains of a pod at its first container."""
     pod, namespace = draft.pod, draft.sources.namespace
-    deployed, labels = namespace.options.deployed, pod.template.at("metadata", "labels")
-    present = deployed.present.get(draft.identity)
-    if not (deployed.is_updated or (present and present.domains)):
-        return
+    labels = pod.template.at("metadata", "labels")
     if _has_too_many(namespace, pod):
         labels.refuse(_TOO_MANY)
         return
@@ -112,10 +109,6 @@ def _pair(namespace: Namespace, name: str) -> dict[str, str]:
 
 def check_ingress(key: Key, top: Part, namespace: Namespace) -> None:
     """Add the remarks about an Ingress; ``--without`` leaves it out only as a whole."""
-    if not namespace.options.deployed.is_updated:
-        text = "domains require version 0.3.0 or newer on the coordinators and all agents: update them first"
-        top.at("kind").refuse(text, INGRESS)
-        return
     own = top.quiet()
     ingress = ingress_in(key, own)
     for route in ingress.routes:

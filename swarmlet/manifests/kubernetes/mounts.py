@@ -240,7 +240,7 @@ def _empty_dir(mount: _Mount) -> None:
 
 
 def _own_empty_dir(mount: _Mount) -> None:
-    """Add an emptyDir that no other container mounts; a large one was a volume in ``32b09f17``."""
+    """Add an emptyDir that no other container mounts; one that is deployed as a volume keeps its data."""
     draft, limit = mount.draft, mount.source.at("sizeLimit")
     is_large = limit.quantity() > TMP_BYTES if limit else _FOR_DATA.search(mount.path) is not None
     known = draft.sources.namespace.options.deployed.known.get(draft.identity)
@@ -257,19 +257,7 @@ def _own_empty_dir(mount: _Mount) -> None:
         _lasting_volume(mount, "since it is mounted twice")
         return
     is_in_memory = mount.source.at("medium").text() == "Memory"
-    news = "the emptyDir can grow to its sizeLimit" + (
-        "" if is_in_memory else ", is stored on disk, and survives restarts"
-    )
-    why = draft.why_as_before(
-        mount.source, news, lambda spec: not (spec.container and spec.container.scratch_mb)
-    )
-    if why and is_large:
-        _lasting_volume(mount, why)
-        return
     _scratch(mount)
-    if why:
-        mount.source.warn(f"holds 64 MiB in memory and is emptied at each restart, {why}")
-        return
     set_scratch_limit(draft)
     if is_in_memory:
         mount.source.warn(

@@ -1,7 +1,7 @@
 """Decides which pods of a namespace run together, and warns of Services that are not found. Pure.
 
 Services are service addresses, on any node. Pods get their names from the engine, and so run together, only
-for what those cannot do, and while the cluster has a program of ``32b09f17``.
+for what those cannot do.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS, MOST_EXTERNAL, MOST_
 from swarmlet.model.spec import HOSTNAME
 
 #: The reason why a pod that could run together finds no names, and is not found.
-SPREAD: Final = "is spread over nodes"
 #: The reason why a Service leads nowhere; kubectl hears it only with a hint, as it may send the pods next.
 NO_PODS: Final = "the Service does not select any workload yet"
 
@@ -40,23 +39,19 @@ class Options(NamedTuple):
     Attributes:
         stored_secrets: The names of the cluster's secrets; they stand in for keys of missing Secrets.
         together: The user's choice whether pods run together, for those without the annotation.
-        running_together: The namespaces that run together already, with workloads that are not at hand.
         without: The refused fields and kinds that the user leaves out.
         volumes: The names of the volumes that nodes have for the namespace.
         deployed: The workloads of the cluster.
-        renewed: The objects whose pods the user replaces, so that they may get what they lack so far.
-        edited: Those of them whose pods start anew in any case; ``deploy`` renews unchanged ones too.
+        edited: The objects whose pods the user changes.
         own_without: The ``without`` of stored objects, which holds for them whatever is converted.
         may_lack_secrets: Whether the cluster may have Secrets that are not at hand, as for an operator.
     """
 
     stored_secrets: Collection[str] = ()
     together: bool | None = None
-    running_together: Collection[str] = ()
     without: Collection[str] = ()
     volumes: Collection[str] = ()
     deployed: Deployed = Deployed()
-    renewed: Collection[Key] = ()
     edited: Collection[Key] = ()
     own_without: Mapping[Key, Collection[str]] = MappingProxyType({})
     may_lack_secrets: bool = False
@@ -70,8 +65,6 @@ class Namespace:
     ) -> None:
         """Keep those of ``objects`` that are in the namespace ``name``; ``budget`` counts references."""
         self.name, self.options, self.budget = name, options, budget or Budget()
-        #: Whether its Services are service addresses; an old agent that joins later takes none away.
-        self.has_addresses = options.deployed.is_updated or name in options.deployed.with_addresses
         #: Returns the digest of a file; many pods may mount the same large one.
         self.digest_of = cache(sha256_hex)
         self.objects = {
@@ -132,12 +125,6 @@ class Namespace:
 
     def why_together(self, pod: Pod) -> str:
         """Return why a pod runs together unless somebody says otherwise; empty if it does not."""
-        if not self.has_addresses:
-            return (
-                "Service names resolve only within one node until the whole cluster runs 0.3.0 or newer"
-                if self._has_engine_names
-                else ""
-            )
         if self._needs_udp:
             return "a Service has a UDP port"
         if not pod.chooses_nodes and any(one.is_headless and one.selects(pod) for one in self.services):
@@ -147,15 +134,15 @@ class Namespace:
         return "the pods were first deployed on one node" if known and known.together else ""
 
     def is_as_before(self, pod: Pod) -> bool:
-        """Return whether a pod has what ``32b09f17`` made of Services: it would restart otherwise."""
+        """Return whether a pod was deployed without service addresses, and so keeps its variables."""
         present = self.options.deployed.present.get((self.name, pod.workload_names[0]))
         is_earlier = present is not None and (not present.pod or present.pod.as_before)
-        return not self.has_addresses or (is_earlier and pod.key not in self.options.edited)
+        return is_earlier and pod.key not in self.options.edited
 
     def lacks_services(self, pod: Pod) -> bool:
         """Return whether a pod runs without the service addresses that it can have now."""
         present = self.options.deployed.present.get((self.name, pod.workload_names[0]))
-        is_earlier = self.has_addresses and present is not None and not present.pod
+        is_earlier = present is not None and not present.pod
         return is_earlier and any(service.selects(pod) for service in self.services)
 
     def has_engine_name(self, service: Service, pod: Pod) -> bool:
@@ -175,10 +162,6 @@ class Namespace:
     def variables(self) -> dict[str, tuple[str, Key]]:
         """The variables of all Services, each with its Service."""
         return {name: (text, one.key) for one in self.services for name, text in one.variables.items()}
-
-    @cached_property
-    def _has_engine_names(self) -> bool:
-        return self.name in self.options.running_together or any(map(self._needs_name, self.services))
 
     @cached_property
     def _needs_udp(self) -> bool:
@@ -202,12 +185,9 @@ class Namespace:
 
     def why_not_found(self, service: Service) -> str:
         """Return why the names of a Service lead nowhere; empty if they lead to a pod."""
-        pods = self.selected(service)
-        if not pods:
-            return NO_PODS if service.spec.at("selector") else "the Service has no selector"
-        if self.has_addresses or any(map(self.is_together, pods)):
+        if self.selected(service):
             return ""
-        return f"{pods[0].key} {pods[0].why_apart or SPREAD}"
+        return NO_PODS if service.spec.at("selector") else "the Service has no selector"
 
     def topic_of(self, service: Service) -> Topic:
         """Return the topic of a warning that a Service leads nowhere."""
@@ -256,8 +236,8 @@ class Namespace:
                 "chooses another"
             )
         pods, reason = self.selected(service), self.why_not_found(service)
-        if reason and (service.type == "ClusterIP" or not pods):
-            hint = "" if pods else near_miss(service, {pod.key: pod.labels for pod in self.pods})
+        if reason:
+            hint = near_miss(service, {pod.key: pod.labels for pod in self.pods})
             reason += f"; {hint}" if hint else ""
             topic = Topic.OTHER if hint else self.topic_of(service)
             service.spec.at("selector").warn(f"the name {service.key.name} does not resolve: {reason}", topic)
@@ -274,13 +254,12 @@ class Namespace:
                     f"is pending, because {holder} already uses this port on the coordinator: choose "
                     "another port, or create the Service again once the port is free"
                 )
-            if pods and not reason:
+            if pods:
                 self._check_target(service, port, pods)
 
     def _check_target(self, service: Service, port: Part, pods: list[Pod]) -> None:
         name, number = service.key.name, port.at("port").whole()
         target = next(filter(None, (target_of(port, pod) for pod in pods)), 0)
-        is_direct = service.has_udp or not self.has_addresses
         if not target:
             port.at("targetPort").warn(f"is ignored: {pods[0].key} has no port with this name")
         elif doubt := why_undeclared(service, port, pods):
@@ -292,7 +271,7 @@ class Namespace:
                 f"UDP cannot reach {name}: Service names work for UDP only between pods that run together "
                 "on one node"
             )
-        elif target != number and is_direct and any(map(self.is_together, pods)):
+        elif target != number and service.has_udp and any(map(self.is_together, pods)):
             port.warn(
                 f"pods reach this Service at {name}:{target}, not at {name}:{number}; the port is rewritten "
                 "in their variables and arguments, but not in files or images"
@@ -300,9 +279,7 @@ class Namespace:
 
     def _check_external(self, service: Service) -> None:
         host = service.spec.at("externalName")
-        if not self.has_addresses:
-            host.warn("is ignored until the coordinator and all agents run 0.3.0 or newer")
-        elif service.key.name not in self.external_names:
+        if service.key.name not in self.external_names:
             host.warn(
                 "is ignored: the value must be a host name, and a namespace can have at most "
                 f"{MOST_EXTERNAL} external names"

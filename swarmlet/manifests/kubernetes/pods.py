@@ -144,7 +144,7 @@ def _set_order(main: Draft, drafts: list[Draft]) -> None:
     present = main.sources.namespace.options.deployed.present.get(main.identity)
     if not (drafts[1:] or (present and present.update.order is Order.START_FIRST)):
         is_chosen = bool(strategy.at("rollingUpdate", "maxUnavailable"))
-        if main.sources.namespace.has_addresses and not (is_chosen or _stops_first(main)):
+        if not (is_chosen or _stops_first(main)):
             _warn_of_old_pod_first(
                 strategy,
                 "the pods run together on one node; to start the new pod first, set  maxUnavailable: 0",
@@ -164,15 +164,13 @@ def _warn_of_old_pod_first(strategy: Part, reason: str) -> None:
 def _why_one_copy(drafts: list[Draft], present: WorkloadSpec | None) -> str:
     """Return why a pod that runs together may have no second copy; ``present`` is its deployed workload."""
     pod, namespace = drafts[0].pod, drafts[0].sources.namespace
-    if not namespace.has_addresses:
-        return "the coordinator or an agent is older than 0.3.0"
     if any("volumes" in draft.fields for draft in drafts):
         return "both pods would use the same volume"
     if any(map(_holds_of_node, drafts)):
         return "both pods would use the same port or device of their node"
     if any(service.has_udp and service.selects(pod) for service in namespace.services):
         return "UDP clients keep using the old pod's address"
-    # ``32b09f17`` kept the volumes that its images declare, which a copy with another number would lack.
+    # Its node keeps the volumes that its images declare, which a copy with another number would lack.
     if present and present.together and present.update.order is Order.AUTO:
         return "the workload was first deployed that way; to change that, delete it and create it again"
     return ""
@@ -194,7 +192,7 @@ def _stops_first(draft: Draft) -> bool:
 
 def _keeps_numbers(draft: Draft) -> bool:
     """Return whether a replica may have no second copy, which would get another number."""
-    return draft.pod.key.kind == "StatefulSet" and draft.sources.namespace.has_addresses
+    return draft.pod.key.kind == "StatefulSet"
 
 
 # ---- nodes
@@ -298,8 +296,6 @@ def _set_together(draft: Draft) -> None:
 def _set_services(draft: Draft) -> None:
     """Set the Services of a pod at its first container, and their variables at each."""
     pod, namespace = draft.pod, draft.sources.namespace
-    if not namespace.has_addresses:
-        return
     draft.put("pod.service_links", pod.has_service_links, pod.spec.at("enableServiceLinks"))
     if draft.container is not pod.containers[0]:
         return

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
-from swarmlet.manifests.kubernetes.namespaces import SPREAD
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.model.text import HIDDEN
 
@@ -16,7 +15,6 @@ _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
 _OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
 #: Stands for the address of a pod, which its engine chooses after the variables are set.
 _ANY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - inside the container
-_SERVICE: Final = re.compile(r"(?<![\w-])[a-z0-9-]{1,63}\.([a-z0-9-]{1,63})\.svc\b")
 
 
 class _Variable(NamedTuple):
@@ -209,12 +207,6 @@ def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | Non
 def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
     """Return a text with the ports at which Services are reached; warn of names that are not found."""
     namespace, pod = draft.sources.namespace, draft.pod
-    is_updated = namespace.has_addresses
-    for match in () if is_updated else _SERVICE.finditer(text):
-        if match[1] != namespace.name:
-            origin.warn(
-                f"{match[0]} does not resolve until the coordinator and all agents run 0.3.0 or newer"
-            )
     for service in namespace.services:
         if service.key.name not in text or not service.is_named_in(text):
             continue
@@ -227,11 +219,11 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
         elif namespace.has_engine_name(service, pod):
             pods = namespace.selected(service)
             text = service.redirected(text, pods[0]) if any(map(namespace.is_together, pods)) else text
-        elif pod.is_process and is_updated:
+        elif pod.is_process:
             origin.warn(
                 f"a process cannot resolve the name {service.key.name}: use the variable $SWARM_SERVICE_... "
                 "instead"
             )
-        elif pod.spec.at("hostNetwork").flag() or not is_updated:
-            origin.warn(f"the name {service.key.name} does not resolve: {pod.key} {pod.why_apart or SPREAD}")
+        elif pod.spec.at("hostNetwork").flag():
+            origin.warn(f"the name {service.key.name} does not resolve: {pod.key} {pod.why_apart}")
     return text

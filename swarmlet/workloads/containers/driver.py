@@ -15,11 +15,11 @@ from msgspec import UNSET
 
 from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.features import begins_as_root, needs_network_apart
 from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
 from swarmlet.model.text import program_name
 from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec, host_access, host_ports, image_of
+from swarmlet.model.workload_rights import begins_as_root, needs_network_apart
 from swarmlet.workloads.containers import exit_states, features, identity, request
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine

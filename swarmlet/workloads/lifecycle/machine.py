@@ -357,7 +357,7 @@ def _failure(reason: str, cause: Cause) -> Ending:
 
 
 def _unstarted(replica: Replica, reason: str, cause: Cause) -> Ending:
-    """Return the failure of a start. Older coordinators read the code with which a reason begins."""
+    """Return the failure of a start."""
     reason = f"{reason}; in {_step_name(replica)}" if replica.step else reason
     return _failure(reason, replace(cause, kind=CauseKind.ERROR, step=replica.step))
 

@@ -95,15 +95,6 @@ class Committer:
         self._flush_requested.set()
         await done
 
-    async def settle(self) -> None:
-        """Return once the current state is on disk where every version finds it, before the agent ends.
-
-        Raises:
-            SwarmletError: As :meth:`flush`.
-        """
-        await self.flush()
-        await asyncio.to_thread(self._journal.settle)
-
     async def run(self) -> None:
         """Write after each request, until cancelled."""
         while True:

@@ -76,8 +76,6 @@ class Journal:
         #: Generation of the slot that this agent wrote last. The first write uses a slot: that repairs a
         #: damaged one.
         self._newest: int | None = None
-        #: The state that only the reserve has.
-        self._in_place: bytes | None = None
         self._saved: bytes | None = None
 
     def load(self) -> tuple[JournalState, SwarmletError | None]:
@@ -102,7 +100,7 @@ class Journal:
         if slot is None and newer is None:
             return JournalState(), None
         if newer is None:
-            self._reserve.keep(len(payload))  # an older agent had no reserve
+            self._reserve.keep(len(payload))  # a journal of an earlier release has none
         else:
             payload = newer
         try:
@@ -142,21 +140,10 @@ class Journal:
         payload = self._closed(plain) if _is_private(state) else plain
         # A write in place needs one sync of a few blocks; a slot needs a new file, a rename and two syncs.
         fits = self._newest is not None and self._reserve.fits(len(payload))
-        if fits and self._save_in_reserve(payload):
-            self._in_place = payload
-        else:
+        if not (fits and self._save_in_reserve(payload)):
             self._save_in_slot(payload)
         self._saved = plain
         return True
-
-    def settle(self) -> None:
-        """Write the state to a slot, for an older agent that may follow and knows no reserve. Blocks.
-
-        Raises:
-            SwarmletError: As :meth:`save`.
-        """
-        if self._in_place is not None:
-            self._save_in_slot(self._in_place)
 
     def _save_in_slot(self, payload: bytes) -> None:
         copy_on_write.prepare(self._directory)
@@ -167,7 +154,6 @@ class Journal:
             if trouble.code != Code.DISK_FULL or not self._save_in_reserve(payload):
                 raise trouble from failure
         else:
-            self._in_place = None
             self._reserve.keep(len(payload))
 
     # ---- encryption

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.stream_targets import ArchiveTarget, BackupPartTarget, BackupsTarget, SummaryPart, Written
+from swarmlet.link.stream_targets import ArchiveTarget, BackupPartTarget, SummaryPart, Written
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.archive import Archive
 from swarmlet.transfer.backup_parts import send_part
@@ -22,13 +22,9 @@ _TRUSTED_S: Final = 600.0
 _MOST_CHECKED: Final = 100
 
 
-def listing(
-    folder: str, target: BackupsTarget, verified: VerifiedBackups
-) -> dict[str, int | tuple[int, bool]]:
-    """Return the answer to ``target``."""
+def listing(folder: str, verified: VerifiedBackups) -> dict[str, tuple[int, bool]]:
+    """Return the bytes of the newest backups in a folder and whether they are verified, by name."""
     files = backup_folder.newest_backups(folder)
-    if not target.verified:
-        return {name: status.st_size for name, status in files.items()}
     whole = verified.among(folder, files)
     return {name: (status.st_size, name in whole) for name, status in files.items()}
 
@@ -42,7 +38,7 @@ def write(folder: str, target: ArchiveTarget, verified: VerifiedBackups) -> Writ
         verified.add(folder, name, os.lstat(path))
         deleted, protected = backup_folder.prune(folder, name, target.keep, target.backed_up)
     verified.forget(folder, deleted)
-    return Written(path=path, size=size, deleted=deleted, protected=protected, verified=True)
+    return Written(path=path, size=size, deleted=deleted, protected=protected)
 
 
 class _Checked(NamedTuple):

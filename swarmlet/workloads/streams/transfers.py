@@ -133,7 +133,7 @@ class Transfers:
         match target:
             case BackupsTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
-                return await asyncio.to_thread(folder_backups.listing, path, target, self._verified)
+                return await asyncio.to_thread(folder_backups.listing, path, self._verified)
             case ProgressTarget():
                 return self._progress.get(target.name, (0, 0))
             case ArchiveTarget():

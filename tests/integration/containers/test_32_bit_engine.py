@@ -13,7 +13,6 @@ from swarmlet.coordinator.feasibility.filters import refuse
 from swarmlet.coordinator.nodes.volume_records import engine_command, greeted
 from swarmlet.link.messages import Hello
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.features import names
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Pushed
 from swarmlet.model.states import AssignmentState as State
@@ -51,7 +50,7 @@ def made_for(*platforms: str) -> dict[str, object]:
 def test_containers_are_placed_by_the_engine_and_processes_by_the_agent(
     fields: dict[str, object], reason: str | None
 ) -> None:
-    refusal = refuse(demand_of(assignment(**fields).spec), pi(), facts_of(pi(), features=names()), Usage())
+    refusal = refuse(demand_of(assignment(**fields).spec), pi(), facts_of(pi()), Usage())
     assert refusal is None if reason is None else refusal is not None and refusal.reason.endswith(reason)
 
 

@@ -21,12 +21,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.hardware.probe import probe
 from swarmlet.identity.store import Credentials, Vault
 from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import Connection, ConnectionClosedError, Link
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.profile import Profile
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
@@ -228,7 +229,7 @@ def join_request(
 ) -> tuple[_native.KeyPair, m.JoinRequest]:
     parsed, key = _native.Token.parse(token), _native.KeyPair.generate()
     csr = key.csr("thief")
-    made = m.JoinRequest(parsed.signed, csr, parsed.proof(csr, exporter), "thief", profile, "0.1.0")
+    made = m.JoinRequest(parsed.signed, csr, parsed.proof(csr, exporter), "thief", profile, __version__)
     return key, msgspec.structs.replace(made, **changes)
 
 
@@ -265,7 +266,7 @@ def test_t4_a_captured_join_request_is_worth_nothing_on_another_connection(
 def test_c3_a_stranger_may_ask_to_join_and_nothing_else(town: World, profile: Profile) -> None:
     token = town.token()
     honest = (town.node("honest") or {})["node_uid"]
-    hello = m.Hello(1, "0.1.0", "boot", "honest", profile, 0)
+    hello = m.Hello(PROTOCOL, __version__, "boot", "honest", profile, 0)
     csr = _native.KeyPair.generate().csr(honest)
     for message in (
         hello,
@@ -316,7 +317,9 @@ def test_a3_a_member_that_lies_changes_nothing_but_its_own_row(town: World, prof
     claims_more = msgspec.structs.replace(
         profile, hardware=greedy, capabilities=msgspec.structs.replace(profile.capabilities, gpu_count=8)
     )
-    hello = m.Hello(1, "0.1.0", "boot", "honest", claims_more, 2**63, {"memory_mb": float("nan")}, (ended,))
+    hello = m.Hello(
+        PROTOCOL, __version__, "boot", "honest", claims_more, 2**63, {"memory_mb": float("nan")}, (ended,)
+    )
     lies: list[m.AnyMessage] = [
         m.Observed((ended, msgspec.structs.replace(ended, state=AssignmentState.LOST, restarts=-5))),
         m.Admitted("u", "honest", (), settings_of(town), 0, "DataCenter", (), ""),

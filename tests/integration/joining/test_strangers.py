@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.link import messages as m
 from swarmlet.link.engine import ConnectionClosedError, Link
 from swarmlet.tokens.claims import Claims
@@ -44,7 +44,7 @@ async def knock(link: Link, port: int, token: str, *, proven: bool) -> m.AnyMess
     assert isinstance(await connection.receive(30), m.Challenge)
     csr = key.csr("stranger")
     proof = parsed.proof(csr, exporter if proven else bytes(32))
-    await connection.send(m.JoinRequest(parsed.signed, csr, proof, "stranger", profile(), "0.1.0"))
+    await connection.send(m.JoinRequest(parsed.signed, csr, proof, "stranger", profile(), __version__))
     answer = await connection.receive(30)
     with contextlib.suppress(ConnectionClosedError):
         await connection.receive(30)

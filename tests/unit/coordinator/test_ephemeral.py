@@ -27,7 +27,7 @@ from swarmlet.model.records import TokenRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
 from tests.fakes.coordinator import CLAIMS, NOW_MS, Inside, inside
-from tests.fakes.records import profile, spec
+from tests.fakes.records import AGENT, profile, spec
 
 JTI = "aa" * 16
 DAY_MS = 86_400_000
@@ -63,7 +63,7 @@ class Group:
             serial=f"{self.joined:032x}", not_after_ms=self.parts.clock.wall_ms() + DAY_MS, capabilities=(),
             profile=replace(same, volumes=volumes) if volumes else same, clamped=(), version="", seen="",
         )  # fmt: skip
-        self.parts.cluster.put_features(uid, ("some",))
+        self.parts.cluster.put_agent(uid, AGENT)
         await self.lease(uid, "joined")
         return uid
 

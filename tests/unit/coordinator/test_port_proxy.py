@@ -18,14 +18,13 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link import happy_eyeballs
 from swarmlet.link.port_shares import PortShares
-from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode, Port, PortProtocol
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.unserved_ports import reached_at
 from swarmlet.model.workload import Kind, RestartPolicy
 from tests.fakes.ports import free_port
-from tests.fakes.records import CLUSTER, assignment, node, spec, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, spec, workload
 
 SAME = {"port": 8000, "ports": (Port(port=8000, publish=8000),)}
 HERE, AWAY = node("here", seen="127.0.0.1"), node("away", seen="192.0.2.7")
@@ -35,7 +34,7 @@ def publishing(*nodes) -> PortProxy:
     cluster = ClusterState(CLUSTER, is_here=lambda _boot, seen: seen == "127.0.0.1")
     cluster.load(nodes, [], [])
     for one in nodes:
-        cluster.put_features(one.node_uid, names())
+        cluster.put_agent(one.node_uid, AGENT)
 
     return PortProxy(
         cluster, port_connections.PortConnections(nobody_connects), "127.0.0.1", asyncio.TaskGroup()
@@ -119,10 +118,10 @@ async def test_a_refused_visitor_is_forgotten_once_the_workload_listens() -> Non
 
 def test_replicas_with_the_published_number_go_to_other_machines() -> None:
     demand = demand_of(spec(**SAME))
-    refusal = refuse(demand, HERE, facts_of(HERE, features=names(), here=True), Usage())
+    refusal = refuse(demand, HERE, facts_of(HERE, here=True), Usage())
     assert refusal is not None
     assert refusal.reason.startswith("the cluster already publishes port 8000 on the node")
-    assert refuse(demand, AWAY, facts_of(AWAY, features=names()), Usage()) is None
+    assert refuse(demand, AWAY, facts_of(AWAY), Usage()) is None
 
 
 def test_people_are_told_the_address_of_each_port_that_is_served() -> None:

@@ -15,7 +15,7 @@ import aiohttp
 import msgspec
 import pytest
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.authority.bootstrap import authority_files, init_cluster
 from swarmlet.coordinator.host.listeners import ListenOptions
@@ -28,7 +28,7 @@ from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import ConnectionClosedError, Link
 from swarmlet.model import coordinator_paths
-from swarmlet.model.features import SETTLES
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
 from tests.fakes.joiner import WAIT_S, Admin, Joiner, expect
@@ -125,7 +125,7 @@ async def test_a_node_whose_line_becomes_metered_gets_low_data_mode_and_loses_it
 ) -> None:
     async with cluster(tmp_path) as one:
         device = await one.member()
-        connection = await device.greet(features=(SETTLES,), low_data="auto")
+        connection = await device.greet(low_data="auto")
         for wish, reason in (("metered", "metered"), ("auto", msgspec.UNSET)):
             await connection.send(m.Observed((), low_data=wish))
             answers = [await expect(connection, m.Welcome | m.ObservedAck) for _ in range(2)]
@@ -141,7 +141,7 @@ async def test_a_connected_node_hears_at_once_that_containers_may_begin_as_root(
         token = await one.admin.token(allow=["docker", "no-root"])
         admitted = await device.join(token, capabilities=("docker",))
         assert admitted.settings.root is msgspec.UNSET
-        connection = await device.greet(features=(SETTLES,))
+        connection = await device.greet()
         await one.admin.do("POST", "/v1/nodes/pi/readmit", {"allow": ["root"]})
         assert (await expect(connection, m.Welcome)).settings.root is True
 
@@ -163,7 +163,7 @@ async def test_what_a_member_says_later_is_cut_to_its_token_and_audited(tmp_path
         await connection.opened(WAIT_S)
         await expect(connection, m.Challenge)
         await connection.send(
-            m.Hello(protocol=1, version="9", boot_id="b", name="pi", profile=grand, generation=0)
+            m.Hello(protocol=PROTOCOL, version="9", boot_id="b", name="pi", profile=grand, generation=0)
         )
         await expect(connection, m.Welcome)
         shown = await one.admin.until("/v1/nodes/pi", lambda node: node["version"] == "9")
@@ -215,7 +215,9 @@ async def test_an_altered_token_is_refused_without_a_word_too_many(tmp_path: Pat
         key = _native.KeyPair.generate()
         csr = key.csr("pi")
         await connection.send(
-            m.JoinRequest(token.signed, csr, token.proof(csr, opened.exporter), "pi", profile("pi"), "0.1.0")
+            m.JoinRequest(
+                token.signed, csr, token.proof(csr, opened.exporter), "pi", profile("pi"), __version__
+            )
         )
         assert await expect(connection, m.Refused) == m.Refused("SWL-100")
         assert await closed(connection) == "closed"

@@ -21,6 +21,7 @@ from swarmlet.discovery.sightings import BROADCAST, DNS, MDNS, Sighting
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Opened
 from swarmlet.link.messages import Challenge, encode
+from swarmlet.model.compatibility import PROTOCOL
 from tests.fakes.pki import Authority
 
 CLUSTER, OTHER = Authority(), Authority()
@@ -73,7 +74,7 @@ async def coordinator(authority, *, greets=True):
 
     def told(event):
         if isinstance(event, Opened) and greets:
-            hello = Challenge(1, authority.cluster_id, "home", 1, "127.0.0.1")
+            hello = Challenge(1, authority.cluster_id, "home", 1, "127.0.0.1", PROTOCOL)
             link.engine.send(event.conn, _native.KIND_CONTROL, 0, encode(hello))
 
     link = Link(told)

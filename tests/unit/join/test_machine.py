@@ -36,8 +36,9 @@ from swarmlet.join.events import (
 )
 from swarmlet.join.machine import TABLE, JoinMachine, State
 from swarmlet.join.plan import Plan
-from swarmlet.link.messages import PROTOCOL_VERSION, Admitted, Challenge, Goodbye, Refused, Settings
+from swarmlet.link.messages import Admitted, Challenge, Goodbye, Refused, Settings
 from swarmlet.link.shared_events import IllegalEventError
+from swarmlet.model.compatibility import PROTOCOL
 
 CLUSTER = "ab" * 16
 NOW_MS = 1_800_000_000_000
@@ -62,7 +63,8 @@ SETTINGS = Settings(
 
 def challenge(**changes):
     fields = {
-        "protocol": PROTOCOL_VERSION,
+        "protocol": 1,
+        "newest": PROTOCOL,
         "cluster_id": CLUSTER,
         "cluster_name": "home",
         "time_ms": NOW_MS,

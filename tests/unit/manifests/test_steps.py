@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from swarmlet.cli.admin.workloads.run_request import build_request
 from swarmlet.cli.cluster import build
 from swarmlet.cli.parser import parse
-from swarmlet.model.features import lacking, names, needs, needs_root
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.spec import HealthCheck, Pushed, Secret, Step
 from swarmlet.model.workload import WorkloadSpec, content_of, secret_files_of
+from swarmlet.model.workload_rights import needs_root
 from tests.unit.manifests.compose.test_to_deploy_file import read_all
 from tests.unit.manifests.test_fields import asked, told
 
@@ -74,22 +74,6 @@ def test_secrets_are_named_once_and_are_files_only_where_that_is_asked_also_afte
 def test_a_fault_is_told_where_it_stands(fields: str, fault: str) -> None:
     (sentence,) = told(file_of(fields))
     assert fault in sentence
-
-
-@pytest.mark.parametrize(
-    ("fields", "feature"),
-    [
-        ("before: [{command: b}]", "steps"),
-        ("secret_env: {A: key}", "secret-env"),
-        ("secret_files: {./key: key}", "secret-paths"),
-        ("health: {grpc: true}", "health-grpc"),
-        ("health: {tcp: true, grpc: false}", "health-grpc"),
-    ],
-)
-def test_an_agent_gets_no_field_that_it_does_not_know(fields: str, feature: str) -> None:
-    needed = needs(spec_of(f"command: a, {fields}"))
-    assert lacking(needed, names()) is None
-    assert lacking(needed, set(names()) - {feature}) is not None
 
 
 def test_empty_fields_are_neither_stored_nor_sent() -> None:

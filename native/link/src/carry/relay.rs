@@ -135,7 +135,7 @@ struct Relay {
     replica: Side,
     /// `None` unless the caller has asked to reuse the stream.
     permit: Option<Permit>,
-    /// Whether the replica's node knows signals. An older agent would close its connection at the first one.
+    /// Whether the replica's node has offered to reuse the stream; a signal before that breaks the protocol.
     is_offered: bool,
 }
 

@@ -53,7 +53,7 @@ pub(super) struct CallerEnd {
     target: String,
     own: Idle,
     phase: CallerPhase,
-    /// Whether the replica's end takes further connections. An older agent never offers that.
+    /// Whether the replica's end takes further connections.
     is_offered: bool,
     has_failed: bool,
     unsent: VecDeque<Signal>,

@@ -16,7 +16,7 @@ from swarmlet.cli.parser import Parser, add_app, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client import applications
 from swarmlet.client.api import Api
-from swarmlet.client.streams.log_stream import Open, follow, follow_lines, in_parts
+from swarmlet.client.streams.log_stream import Open, follow, follow_lines
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.log_lines import PARTS, Line, LineKind, Reader
@@ -247,7 +247,7 @@ def followed_lines(
     read: Open, query: dict[str, str], writer: Writer, render: Renderer
 ) -> Iterator[list[Line]]:
     """Yield lines as they come; unfinished ones too, if ``writer`` can continue them."""
-    return follow_lines(in_parts(read) if writer.is_plain else read, query, render.say)
+    return follow_lines(read, (query | {"parts": "true"}) if writer.is_plain else query, render.say)
 
 
 def show_lines(read: Open, query: dict[str, str], writer: Writer, render: Renderer) -> bool:

@@ -7,12 +7,10 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import Difference
-from swarmlet.coordinator.scheduling.colocation import current_seat, members_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change
-from swarmlet.model.features import ORDER
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import ends_by_itself
 
@@ -87,17 +85,3 @@ def carried_over(diffs: Sequence[Difference]) -> list[WorkloadRecord]:
     return [
         row for row in kept if row.rollout.deployed_ms in retried_ms and row.version == row.rollout.newest
     ]
-
-
-def old_agent_warning(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> str:
-    """Return a warning if the node of an application keeps its order at the first start alone."""
-    if not any(diff.spec.together and diff.spec.together.after for diff in diffs):
-        return ""
-    seat = current_seat(cluster, app, list(members_of(cluster, app)))
-    if seat is None or seat.node is None or ORDER in cluster.features.get(seat.node.node_uid, (ORDER,)):
-        return ""
-    return (
-        f"the agent on {seat.node.name} ({seat.node.version}) is too old: it follows the start order of"
-        f" {app} only at the first start, and ignores health checks defined in images. To update the agent,"
-        " run  stratoswarm nodes update"
-    )

@@ -19,7 +19,6 @@ from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments import (
     backup_schedules,
     domain_claims,
-    file_volumes,
     host_names,
     idle,
     old_pins,
@@ -32,11 +31,9 @@ from swarmlet.coordinator.control.deployments.applications import (
     seat_for,
     why_spread,
 )
-from swarmlet.coordinator.control.deployments.compose_placement import Fitted, fitted
-from swarmlet.coordinator.control.deployments.compose_starts import settled
+from swarmlet.coordinator.control.deployments.compose_placement import place_app
 from swarmlet.coordinator.control.deployments.dependents import (
     carried_over,
-    old_agent_warning,
     with_dependents,
 )
 from swarmlet.coordinator.control.deployments.differences import Difference, differences, left_volumes
@@ -47,12 +44,13 @@ from swarmlet.coordinator.control.deployments.host_changes import (
 )
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
-    for_coordinators,
-    older_coordinator,
-    sealer_for,
-    unsealed_warnings,
-    without_unknown_history,
 )
+from swarmlet.coordinator.control.deployments.unasked_changes import (
+    Prepared,
+    keep_finished_jobs,
+    spell_variables,
+)
+from swarmlet.coordinator.control.deployments.writable_files import warn_of_writable_files
 from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
@@ -183,7 +181,6 @@ async def planned(
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
     if not request.privileged:
         refuse_new_privileges(cluster, request.app, completed)
-    warnings += await unsealed_warnings(context.services, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
     warnings += tuple(host_names.doubled(request.app, completed))
     warnings += tuple(domain_claims.misspelt_endings(completed))
@@ -195,7 +192,6 @@ async def planned(
         refuse_hidden_name(context, created.spec.name)
     old_pins.refuse(cluster, diffs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
-    warnings += tuple(filter(None, [old_agent_warning(cluster, request.app, diffs)]))
     warnings += tuple(host_names.still_connected(cluster, diffs))
     warnings += tuple(host_warnings(cluster, request, diffs))
     warnings += tuple(domain_claims.replaced_labels((one.row.spec, one.spec) for one in diffs if one.row))
@@ -262,17 +258,12 @@ async def enact(context: Context, plan: Plan) -> None:
 
     if schedules := tuple(backup_schedules.adjustments(request, diffs)):
         first = Deploy(at_ms=now_ms, actor=context.actor, app=request.app, adjust=schedules)
-        await context.writer.apply(await without_unknown_history(context.services, first))
+        await context.writer.apply(first)
     updated = [*noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
     if _changes(diffs) or plan.steer or plan.released:
-        sealer = await sealer_for(context.services, (diff.spec for diff in diffs))
-        command = _command(context, plan, sealer, listening)
-        if command.update and await older_coordinator(context.services):  # which knows no joint versions
-            alone = (replace(asked, joint=False, image_check=False) for asked in command.update)
-            command = replace(command, update=tuple(alone))
-        await context.writer.apply(await without_unknown_history(context.services, command))
+        await context.writer.apply(_command(context, plan, Sealer(context.services.keys), listening))
     await note(context, request.app, noted(*KEEPS_VERSION))
 
 
@@ -331,19 +322,16 @@ async def _completed(
     replicas: Mapping[str, int] | None = None,
     *,
     is_trial: bool,
-) -> Fitted:
+) -> Prepared:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
-    is_mixed = bool(request.compose and await older_coordinator(context.services))
     told: list[str] = []
-    if context.access.scope or is_mixed:
-        why = "a coordinator is too old to support domains" if is_mixed else domain_claims.NOT_LIMITED
-        named, told = domain_claims.without_implied(named, why)
-    storable = await for_coordinators(context.services, await permitted(context, named))
-    allowed = file_volumes.for_agents(context.services.cluster.whole, request.app, storable)
+    if context.access.scope:
+        named, told = domain_claims.without_implied(named)
+    allowed = await permitted(context, named)
     volume_users.refuse_apart(context.services.cluster, allowed)
     volume_users.refuse_unshared(
         context.services.cluster, allowed, () if request.prune else request.app_volumes or ()
@@ -363,20 +351,15 @@ async def _completed(
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.every and not any(pull_rules.may_pull(spec) for spec in specs):
         told.append(pull_rules.NOTHING_TO_PULL)
+    cluster = context.services.cluster
     if request.compose and request.app:
-        specs, warnings = settled(context.services.cluster, request, specs, has_old_coordinator=is_mixed)
-        specs, more = fitted(context.services.cluster, request.app, specs, request.compose)
-        if is_mixed and any(spec.names for spec in specs):
-            specs = [replace(spec, names=UNSET) for spec in specs]
-            more = (
-                *more,
-                (
-                    "until all coordinators are updated, aliases and  external  networks do not work across"
-                    " nodes"
-                ),
-            )
-        return Fitted(specs, (*told, *warnings, *more))
-    return Fitted(specs, tuple(told))
+        specs, of_variables = spell_variables(cluster, request, specs)
+        specs, of_nodes = place_app(cluster, request.app, specs, request.compose)
+        told += (*of_variables, *of_nodes)
+    if request.app and (request.compose or any(spec.pod for spec in specs)):
+        specs, of_jobs = keep_finished_jobs(cluster, request.app, specs)
+        told += of_jobs
+    return Prepared(specs, tuple(told))
 
 
 def _every(request: DeployRequest) -> tuple[str, str] | None:
@@ -513,7 +496,7 @@ def _deployment_view(
     )
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
-    files = file_volumes.warnings(cluster, request.workloads, diffs)
+    files = warn_of_writable_files(cluster, diffs)
     split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
     return DeploymentView(
         app=request.app,

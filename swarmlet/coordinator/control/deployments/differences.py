@@ -12,8 +12,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.errors import Code, error
 from swarmlet.manifests.shared_volumes import begun_before
-from swarmlet.model.deployment_view import KEEPS_VERSION, Change
-from swarmlet.model.file_volumes import only_gains_listings, without_listings
+from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
@@ -100,11 +99,6 @@ def _difference(
         raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
     difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
-    if only_gains_listings(before, spec):  # which restarts nothing that ``32b09f17`` deployed
-        plain = _change(
-            row, before, _ordered_as(before, begun_before(before, without_listings(spec))), over=over
-        )
-        difference = plain if plain.change in KEEPS_VERSION else difference
     if difference.change in {Change.UNCHANGED, Change.ADJUST} and has_failed(cluster, row):
         # What it lacked may be there now: an image with the same name, a file on its node.
         return Difference(Change.CREATE, spec, None, "the previous run failed")

@@ -26,11 +26,11 @@ from swarmlet.model.workload import WorkloadSpec
 NOT_LIMITED: Final = "restricted users cannot assign domains"
 
 
-def without_implied(specs: Sequence[WorkloadSpec], why: str) -> tuple[list[WorkloadSpec], list[str]]:
+def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], list[str]]:
     """Return workloads without the domains of their labels, and a warning for each with the reason."""
     names = sorted({domain.name for spec in specs for domain in spec.domains or () if domain.implied})
     kept = [_with(spec, [one for one in spec.domains or () if not one.implied]) for spec in specs]
-    return kept, [f"{name} is ignored: {why}" for name in names]
+    return kept, [f"{name} is ignored: {NOT_LIMITED}" for name in names]
 
 
 def claimed(

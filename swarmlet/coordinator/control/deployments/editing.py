@@ -26,13 +26,12 @@ from swarmlet.model.rollout import Dropped
 
 _ABOUT: Final = "pasted-file"
 _REDEPLOYED: Final = (
-    "This file is out of date: the app was changed later by something that saves no file, such as kubectl "
-    "or an older version of stratoswarm. Make your change there, or run  stratoswarm deploy  with the "
-    "current file."
+    "This file is out of date: the app was changed later by something that saves no file, such as kubectl. "
+    "Make your change there, or run  stratoswarm deploy  with the current file."
 )
 _CHANGED: Final = (
-    "This file is out of date: the app was changed later without saving a file, for example by a restore or "
-    "by an older version of stratoswarm. Deploying this file would undo that."
+    "This file is out of date: the app was changed later without saving a file, for example by a restore. "
+    "Deploying this file would undo that."
 )
 _BACK: Final = (
     "The app may differ from this file, because it was rolled back, restored or deployed again later. "
@@ -41,7 +40,7 @@ _BACK: Final = (
 
 
 class Saved(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The stored form of a text. A coordinator of ``75a9d9a9`` fails on all but its first three fields."""
+    """The stored form of a text."""
 
     text: str
     variables: str = ""
@@ -71,18 +70,12 @@ async def keep(context: Context, ref: str, file: KeptFile) -> View:
             " deployed since"
         )
         raise invalid_request(detail, "deploy a change first, or ask an administrator")
-    if services.group is None or not await services.group.older_than(pasted_files.MARKS_FORM):
-        marks = await _history(context, rows, present, old)
-        if file.partly:  # no version is exactly that of the file
-            marks = {name: with_earlier("", known) for name, known in marks.items()}
-        new = replace(new, marks=marks)
-    elif file.source is FileSource.COMMAND or file.read_only:
-        detail = "a file from the command line cannot be saved until all coordinators are updated"
-        raise invalid_request(detail, "stratoswarm cluster update")
+    marks = await _history(context, rows, present, old)
+    if file.partly:  # no version is exactly that of the file
+        marks = {name: with_earlier("", known) for name, known in marks.items()}
+    new = replace(new, marks=marks)
     if new == old and kept and _is_author(context, kept):
         return View()
-    if services.group is not None:
-        await services.group.prepare(pasted_files.FORM, ())
     await context.writer.apply(
         KeepPastedFile(
             at_ms=context.now_ms(),

@@ -9,7 +9,6 @@ from swarmlet.coordinator.control.deployments.host_changes import possible_nodes
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.errors import SwarmletError, invalid_request
-from swarmlet.model.features import FOLDER_COPIES
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.volumes import FolderCopy
@@ -57,11 +56,6 @@ def _refuse_node(cluster: ClusterState, app: str, copy: FolderCopy, node: NodeRe
     detail, other_way = f"the volume {copy.volume} cannot be copied", _without([copy.host_path])
     if why := why_unreachable(cluster, node):
         raise invalid_request(f"{detail}: {why}", f"try again when that is fixed. {other_way}")
-    if FOLDER_COPIES not in cluster.features[node.node_uid]:
-        raise invalid_request(
-            f"{detail}: the agent on {node.name} is too old",
-            f"stratoswarm nodes update {node.name}  {other_way}",
-        )
     if not shares(cluster, node.node_uid, copy.host_path):
         others = (one.name for uid, one in cluster.nodes.items() if shares(cluster, uid, copy.host_path))
         sharing = next(others, "NODE")

@@ -11,8 +11,8 @@ from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over, oldest_first
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.agent_facts import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.features import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.in_place import sources_of, why_not_backed_up, why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
@@ -77,8 +77,8 @@ def host_warnings(
     yield from ambiguous_folders(cluster, specs)
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
-        allowing = [features for features in whole.features.values() if PRIVILEGED in features]
-        if allowing and all(MAPS_ROOT in features for features in allowing):
+        allowing = [agent.facts for agent in whole.agents.values() if PRIVILEGED in agent.facts]
+        if allowing and all(MAPS_ROOT in facts for facts in allowing):
             yield (
                 "the container engine is rootless, so privileged containers get only the permissions of the"
                 " engine's user. Bluetooth and most devices need an engine that runs as root"

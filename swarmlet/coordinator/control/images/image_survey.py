@@ -14,7 +14,6 @@ from swarmlet.coordinator.control.images.pull_rules import latest_spec
 from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.features import FETCHES
 from swarmlet.model.membership import NodeState
 from swarmlet.model.pull_progress import Fetching
 from swarmlet.model.pulls import Arriving, Finding
@@ -24,7 +23,7 @@ from swarmlet.model.workload import WorkloadSpec, pinned_image
 
 #: Most nodes that are asked about one workload; the others get the image when their replicas start.
 _MOST_NODES: Final = 8
-#: The failure of a node that is away, or whose agent is too old.
+#: The failure of a node that is away.
 _NOT_ASKED: Final = Code.NODE_UNREACHABLE
 
 
@@ -80,8 +79,8 @@ def nodes_of(cluster: ClusterState, row: WorkloadRecord) -> dict[str, str]:
 
 
 def can_fetch(cluster: ClusterState, node_uid: str) -> bool:
-    """Return whether a node is there, and its agent fetches images on request."""
-    return cluster.nodes[node_uid].state is NodeState.READY and FETCHES in cluster.features.get(node_uid, ())
+    """Return whether a node is there to fetch images."""
+    return cluster.nodes[node_uid].state is NodeState.READY and cluster.has_said_hello(node_uid)
 
 
 class Survey:

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
-from swarmlet.model.features import REMOVES_IMAGES
 from swarmlet.model.membership import NodeState
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.pulls import Finding, Pulled
@@ -228,4 +227,4 @@ def _names(cluster: ClusterState, row: WorkloadRecord, versions: Iterable[int | 
 
 def _can_remove(cluster: ClusterState, node_uid: str) -> bool:
     is_ready = cluster.nodes[node_uid].state is NodeState.READY
-    return is_ready and REMOVES_IMAGES in cluster.features.get(node_uid, ())
+    return is_ready and cluster.has_said_hello(node_uid)

@@ -10,7 +10,6 @@ from swarmlet.coordinator.log_collector import LogCollector, place_of
 from swarmlet.coordinator.nodes.relay import BrokenStreamError
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines
 from swarmlet.errors import Code, error
-from swarmlet.model.features import LINES
 from swarmlet.model.log_lines import AGENT, Range, Reader, Seen, UnreadableError, encode
 from swarmlet.model.records import NodeRecord
 
@@ -22,9 +21,6 @@ async def lines(context: Context, ref: str, requested: Range) -> AsyncGenerator[
     if collecting is not None and collecting.logbook.find(place_of(node.node_uid)) is not None:
         return _kept_and_new(context, node, collecting, requested)
     node = await lookup.member(context, ref)
-    if node.node_uid in context.services.cluster.features and not _sends_lines(context, node):
-        detail = f"the node's agent is too old for this command: update swarmlet on {node.name}"
-        raise error(Code.NODE_UNREACHABLE, node=node.name, detail=detail)
     return _lines(context, node, requested, Seen())
 
 
@@ -40,10 +36,6 @@ async def _kept_and_new(
         since_ms = max(requested.since_ms or 0, seen.newest_ms)
         async for part in _lines(context, node, Range(follow=True, since_ms=since_ms), seen):
             yield part
-
-
-def _sends_lines(context: Context, node: NodeRecord) -> bool:
-    return LINES in context.services.cluster.features[node.node_uid]
 
 
 async def _lines(

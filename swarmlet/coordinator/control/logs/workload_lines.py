@@ -18,7 +18,6 @@ from swarmlet.coordinator.nodes.relay import GONE, BrokenStreamError
 from swarmlet.coordinator.state.workload_status import is_seeking, state_of
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines, not_here_yet
 from swarmlet.errors import Code, NotFoundError, SwarmletError
-from swarmlet.model.features import LINES
 from swarmlet.model.log_lines import (
     NOBODY,
     Joiner,
@@ -31,7 +30,6 @@ from swarmlet.model.log_lines import (
     UnreadableError,
     encode,
     has_parts,
-    split,
 )
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import FINISHED, TERMINAL
@@ -45,11 +43,10 @@ _BACK_MS = 10_000
 
 
 class _NodeSource(NamedTuple):
-    """A workload or an assignment to read on one node; ``plain`` if the node's agent sends no times."""
+    """A workload or an assignment to read on one node."""
 
     node_uid: str
     name: str
-    plain: bool
 
 
 async def lines(
@@ -204,12 +201,8 @@ class _Reading:
         """Read from each node of these assignments that is not read from yet."""
         busy = set(self._tasks)
         for record in records:
-            # The features of a node are unknown until it reconnects to this coordinator.
-            plain = LINES not in self._cluster.features.get(record.node_uid, (LINES,))
-            whole = plain or self._replica is not None
-            source = _NodeSource(
-                record.node_uid, record.assignment_id if whole else record.workload_id, plain
-            )
+            name = record.workload_id if self._replica is None else record.assignment_id
+            source = _NodeSource(record.node_uid, name)
             if source not in busy and record.state in TERMINAL:
                 self._read_ended.add(record.assignment_id)
             if source not in self._tasks:
@@ -219,10 +212,7 @@ class _Reading:
 
     async def _read(self, source: _NodeSource, record: AssignmentRecord, *, is_start: bool) -> None:
         try:
-            if source.plain:
-                await self._read_text(source, record)
-            else:
-                await self._read_lines(source, is_start=is_start)
+            await self._read_lines(source, is_start=is_start)
             self._broken.pop(source.node_uid, None)
         except BrokenStreamError as broken:
             if broken.code not in GONE and source.node_uid not in self._broken:
@@ -259,32 +249,6 @@ class _Reading:
                     elif self._belongs_to(source, line) and seen.is_new(line):
                         batch.append(line)
                 await self._put(source, batch)
-
-    async def _read_text(self, source: _NodeSource, record: AssignmentRecord) -> None:
-        """Read from an agent of the first release (``c0fc4cf``), which sends text without times."""
-        if source in self._seen:
-            return  # without times, lines that were read already cannot be skipped
-        self._seen[source] = Seen()
-        if self._wanted.since_ms is not None:
-            remark = "the node's agent is too old to report timestamps, so all lines are shown"
-            self._remark(f"{self._name(source)}: {remark}")
-        self._merge.caught_up(str(source))
-        wanted, rest = self._wanted._replace(since_ms=None), b""
-
-        def line(text: bytes, *, ended: bool) -> Line:
-            at_ms = self._context.services.clock.wall_ms() if wanted.follow else 0
-            kind = LineKind.OUT if ended else LineKind.OUT_PART
-            return Line(f"{record.replica}.{record.epoch}", at_ms, kind, text)
-
-        with self._context.services.members.output(
-            source.node_uid, source.name, wanted, lines=False
-        ) as stream:
-            self._with_output.add(record.assignment_id)
-            async for chunk in stream.read():
-                pieces, rest = split(rest + chunk)
-                await self._put(source, [line(text, ended=ended) for text, ended in pieces])
-        if rest:
-            await self._put(source, [line(rest, ended=False)])
 
     def _belongs_to(self, source: _NodeSource, line: Line) -> bool:
         """Return whether a node may send that line, and note that the line's replica has output."""

@@ -19,7 +19,6 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request, retold
 from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import BackupFileTarget
 from swarmlet.model.backups import FetchRequest
-from swarmlet.model.features import BACKUP_FILES
 from swarmlet.model.records import NodeRecord
 from swarmlet.transfer.backup_folder import BACKUP_NAME
 from swarmlet.transfer.messages import CHUNK, LENGTH, Chunk, Done, Failed, Offer
@@ -33,7 +32,7 @@ async def download(context: Context, name: str, request: FetchRequest) -> Downlo
     """Return the backup with this file name in a host folder.
 
     Raises:
-        SwarmletError: ``SWL-608``: it is not the name of a backup, or the node's agent is too old; and as
+        SwarmletError: ``SWL-608``: it is not the name of a backup; and as
             :func:`lender_of`.
     """
     if len(name) > 255 or not name.isascii() or not BACKUP_NAME.fullmatch(name):
@@ -42,11 +41,6 @@ async def download(context: Context, name: str, request: FetchRequest) -> Downlo
         )
     cluster = context.services.cluster
     lender = lender_of(cluster, request)
-    if BACKUP_FILES not in cluster.features.get(lender.node_uid, ()):
-        raise invalid_request(
-            f"cannot download {name}: the agent on {lender.name} is too old to send it",
-            f"update swarmlet on {lender.name}, or copy the file from the host folder {request.folder}",
-        )
     await transfers.record(context, name, f"download --folder {request.folder}", lender.name)
     return Download(
         name, "application/x-tar", _opened(context, lender, BackupFileTarget(name, request.folder))

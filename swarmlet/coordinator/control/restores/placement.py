@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy, file_volumes, host_changes
+from swarmlet.coordinator.control.deployments import deploy, host_changes
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.images import pull_rules
@@ -21,7 +21,7 @@ from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.transfers import backups, pins, restore_plans
+from swarmlet.coordinator.transfers import pins, restore_plans
 from swarmlet.coordinator.transfers.application_lookup import application_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Steps
@@ -84,7 +84,6 @@ class Restore(NamedTuple):
         cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
-        file_volumes.refuse_plain(deployment.workloads, specs, request.trees)
         owners = restore_plans.owners_of(cluster, specs, request.trees)
         claim(spec.name for spec in specs)
         if not request.replace:
@@ -189,7 +188,6 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                 losses = await _installed(steps, node_uid, install, job)
                 restored.append(cluster.called(node_uid))
                 job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
-                job.warn(*filter(None, [backups.why_inexact(cluster, cluster.nodes[node_uid])]))
             await steps.send_to(restore_plans.followers(rows, places))
             if is_kept:  # an earlier version may not read the volumes that stay
                 items = tuple(

@@ -19,7 +19,6 @@ from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.submissions import create
 from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
-from swarmlet.coordinator.sealing.copied_values import FORM
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import is_over, shown_name
@@ -77,8 +76,6 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
         raise invalid_request(
             f"the command is too long together with the variables of {name}", "pipe the command into  sh"
         )
-    if context.services.group is not None:
-        await context.services.group.prepare(FORM, ())  # an older coordinator would start it unattached
     return await create(context, workload_id, spec, context.intent(request, secret=True))
 
 

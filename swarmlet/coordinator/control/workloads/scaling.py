@@ -33,7 +33,6 @@ from swarmlet.coordinator.state.replicas import ELSEWHERE, is_live
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, SteerWorkload
 from swarmlet.errors import Code, error, invalid_request
-from swarmlet.model.features import TRIGGERS
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.requests import (
@@ -235,9 +234,6 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
                 detail, f"to move it to one of your nodes:  stratoswarm restart {row.spec.name}"
             )
         node = cluster.nodes.get(record.node_uid)
-        if node is not None and TRIGGERS not in cluster.features.get(node.node_uid, (TRIGGERS,)):
-            detail = f"the agent on {node.name} ({node.version}) cannot run a scheduled workload on demand"
-            raise invalid_request(detail, f"update swarmlet on {node.name}")
         is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in ONLINE
         if is_running and schedule.overlap is Overlap.SKIP:
             detail = f"{row.spec.name} is running now, and its schedule allows only one run at a time"

@@ -59,7 +59,7 @@ export function Usage({ of: workloads }) {
     const timer = setInterval(() => document.hidden || load(), REFRESH_MS);
     return () => { isHere = false; clearInterval(timer); };
   }, [ids.join(), source]);
-  if (!ids.length || failure?.code === "SWL-608") return null; // an older coordinator keeps no such history
+  if (!ids.length) return null;
   const first = histories?.[0];
   const from = first ? Math.max(first.from_ms, first.from_ms + first.step_ms * first.cpu_permille.length - 1000 * Number(seconds)) : 0;
   /** @param {"cpu_permille" | "memory_used"} field @param {string} title @param {(value: number) => string} format @param {number} least */

@@ -46,11 +46,6 @@ export function FailedUpdate({ app, problems }) {
     && html`<a class="mark warn" href=${pageOf(app, "deployments")}><${Icon} name="triangle-alert" />last update failed</a>`;
 }
 
-/** Shown in place of apps if the coordinator does not list them. @param {{ why: Refused }} props */
-export const NoApps = ({ why }) => (why.code === "SWL-608"
-  ? html`<p class="panel">App pages need a coordinator of version 0.4.0 or later. Until you update it, use the <a href="#/workloads">list of workloads</a>.</p>`
-  : html`<${Failure} why=${why} />`);
-
 /** @param {{ current: string }} props */
 export function AppsHeading({ current }) {
   const may = useMay();
@@ -70,7 +65,7 @@ export function Apps({ query }) {
     ${app.workloads.map((one) => `${one.name} image:${one.spec.image || ""}`).join(" ")}`;
   const list = found(apps || [], query.find, describe);
   return html`<${AppsHeading} current="apps" />
-    ${failure ? html`<${NoApps} why=${failure} />`
+    ${failure ? html`<${Failure} why=${failure} />`
     : !apps?.length ? html`<${Empty} icon="boxes" title="No apps yet">Paste a Compose file or a docker run command to deploy your first app.<//>`
     : html`<div class="tools filters"><${Find} value=${query.find} example="shop nginx down" /></div>
       ${list.length ? html`<${AppRows} list=${list} problems=${problems} />` : html`<p class="quiet">No app matches your search</p>`}`}`;

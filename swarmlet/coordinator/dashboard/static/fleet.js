@@ -2,7 +2,7 @@
 import { html } from "./vendor/preact.js";
 import { useIsLive, useTopic } from "./wire.js";
 import { Bar, counted, Failure, Loading, look, mood, percent, size, useCluster, useMay } from "./parts.js";
-import { AppRows, appState, DeployButton, NoApps, useApps } from "./apps.js";
+import { AppRows, appState, DeployButton, useApps } from "./apps.js";
 import { MOST_CARDS, NodeList } from "./nodes.js";
 import { RecentEvents } from "./events.js";
 import { Icon } from "./icon.js";
@@ -61,7 +61,7 @@ export function Fleet({ query }) {
     <div class="columns">
       ${!isEmpty && html`<section aria-labelledby="apps" class="wider">
         <div class="heading"><h2 id="apps">Apps <span class="quiet">${apps?.length}</span></h2><a href="#/workloads">Services and tasks</a></div>
-        ${noApps ? html`<${NoApps} why=${noApps} />` : apps.length ? html`<${AppRows} list=${apps} problems=${problems} most=${SHOWN_APPS} />`
+        ${noApps ? html`<${Failure} why=${noApps} />` : apps.length ? html`<${AppRows} list=${apps} problems=${problems} most=${SHOWN_APPS} />`
     : html`<p class="panel quiet">Only tasks are running</p>`}
         ${isLeft && events}</section>`}
       ${nodes.size > 0 && html`<${NodeList} nodes=${nodes} work=${work} problems=${problems} query=${query}>${!isLeft && events}<//>`}

@@ -55,15 +55,12 @@ function Shown({ page: Page, ...route }) {
   return fault ? html`<${Failure} why=${{ what, unchanged: String(fault) }} />` : html`<${Page} ...${route} />`;
 }
 
-// A coordinator of an earlier version does not say who asks. It refuses what is not allowed, as each does.
-const SOMEBODY = { name: "", role: "admin", exec: true };
-
 /** Asks who uses the page, and again after each break: whoever loses a role is cut off. */
 function useMe(link) {
   const [me, setMe] = useState(null);
   useEffect(() => {
     const take = (found) => { keepUser(found); setMe(found); };
-    if (link === "open") ask("GET", "/v1/me").then(take, (why) => why.code === "SWL-608" && take(SOMEBODY));
+    if (link === "open") ask("GET", "/v1/me").then(take, () => {}); // the banner tells of a lost connection
   }, [link]);
   return me || (Object.hasOwn(BANNERS, link) ? lastUser() : null);
 }

@@ -15,8 +15,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.context import Services
-from swarmlet.coordinator.control.deployments.stored_specs import older_coordinator
 from swarmlet.coordinator.kube.conversion import (
     SCALED,
     affected,
@@ -36,12 +34,11 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import NotFoundError, SwarmletError, UsageError, WorkError
 from swarmlet.manifests.kubernetes.convert import Converted, Options, deployment
-from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
+from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.files import unrendered
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, app_of, namespace_of, secret_name
 from swarmlet.manifests.kubernetes.object_reader import Remark, Topic
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
-from swarmlet.model.membership import PAST
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
@@ -75,30 +72,23 @@ def current_records(staging: Staging, stored: Mapping[Key, Record], namespace: s
     return records
 
 
-async def options_for(
-    staging: Staging, namespace: str, records: Iterable[Record], changing: Collection[str]
-) -> Options:
-    """Return the facts around the records of a namespace; workloads with ids in ``changing`` do not count."""
-    others = _unrecorded(staging.context.services.cluster, namespace, records)
-    is_together = any(row.spec.together and row.spec.app for row in others if row.workload_id not in changing)
-    volumes = _stored_volumes(staging.context.services.cluster, namespace)
+async def options_for(staging: Staging, namespace: str) -> Options:
+    """Return the facts around the records of a namespace."""
+    cluster = staging.context.services.cluster
     return Options(
         await staging.stored_secrets(),
-        running_together=[namespace] * is_together,
-        volumes=volumes,
-        deployed=await deployed_in(staging.context.services),
+        volumes=_stored_volumes(cluster, namespace),
+        deployed=_deployed_in(cluster),
     )
 
 
-async def deployed_in(services: Services) -> Deployed:
-    """Return the workloads of a cluster, and the versions of its agents and coordinators."""
-    cluster, older = services.cluster, EARLIER_VERSIONS if await older_coordinator(services) else ()
+def _deployed_in(cluster: ClusterState) -> Deployed:
+    """Return the workloads of a cluster."""
     rows = sorted(cluster.workloads.values(), key=lambda row: row.created_ms)
     return Deployed(
         running=(row.spec for row in rows if not (row.stopping or is_over(cluster, row))),
         ended=(row.spec for row in rows if not row.stopping),
         stopped=(row.spec for row in rows),
-        versions=(*older, *(node.version for node in cluster.nodes.values() if node.state not in PAST)),
     )
 
 
@@ -162,7 +152,7 @@ class Reconciler:
             raise invalid(key, result.refusals)
         known: tuple[Remark, ...] = ()
         if before is not None and result.warnings:
-            unchanged = self._options._replace(renewed=(), edited=())
+            unchanged = self._options._replace(edited=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
             known = tuple(
                 remark for remark in known if not (is_changed and remark.topic is Topic.NO_PARTITION)
@@ -207,15 +197,9 @@ class Reconciler:
 
     async def _convert(self) -> dict[Key, Converted]:
         """Convert the subject, the objects that its change can affect, and those that wait."""
-        earlier = self._stored.get(self._subject)
-        self._options = await options_for(
-            self._staging,
-            self._subject.namespace,
-            self._records.values(),
-            earlier.fingerprints if earlier else (),
-        )
+        self._options = await options_for(self._staging, self._subject.namespace)
         edited = set(filter(self._has_new_pod, self._records))
-        self._options = self._options._replace(renewed=edited, edited=edited)
+        self._options = self._options._replace(edited=edited)
         results = await asyncio.to_thread(self._converted)
         for key in sorted(key for key in results if key.kind in WORKLOAD_KINDS):
             record, workloads = self._records[key], self._cluster.workloads

@@ -24,7 +24,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.sealing.copied_values import filled
 from swarmlet.coordinator.sealing.environment import whole_spec
-from swarmlet.coordinator.store import objects, queries
+from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import LostRaceError, Result
 from swarmlet.coordinator.store.work_commands import (
@@ -287,8 +287,6 @@ class Staging:
             for step in steps:  # every coordinator knows these commands, and a section checks them
                 await self.context.writer.apply(step)
             return
-        if services.group is not None:
-            await services.group.prepare(objects.FORM, ())
         now_ms = services.clock.wall_ms()
         await self.context.writer.apply(
             ChangeObjects(

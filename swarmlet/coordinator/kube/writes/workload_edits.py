@@ -17,14 +17,13 @@ from swarmlet.coordinator.kube.protocol.status import Object
 from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.writes.bodies import invalid
 from swarmlet.coordinator.kube.writes.edits import carried_over, touched
-from swarmlet.coordinator.kube.writes.reconciler import deployed_in, is_paused, is_restarted
+from swarmlet.coordinator.kube.writes.reconciler import is_paused, is_restarted
 from swarmlet.coordinator.kube.writes.staging import Staging
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.service_directory import app_of
 from swarmlet.manifests import body
 from swarmlet.manifests.kubernetes.convert import Converted, Options, convert
-from swarmlet.manifests.kubernetes.deployed import EARLIER_VERSIONS, Deployed
-from swarmlet.manifests.kubernetes.names import Key, host_names
+from swarmlet.manifests.kubernetes.names import Key
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait
 from swarmlet.model.network_spec import PodNetwork
 from swarmlet.model.records import WorkloadRecord
@@ -96,7 +95,7 @@ class WorkloadEdit:
     ) -> bool:
         """Stage the ports and names that a changed Service gives the object; return whether it selects it."""
         bare = touched(manifest, manifest)
-        options = await self._options(service)
+        options = await self._options()
         old, new = [
             convert(self._key, {**({service: form} if form else {}), self._key: bare}, options)
             for form in (before, after)
@@ -150,19 +149,10 @@ class WorkloadEdit:
     async def _convert(self, manifest: Object) -> Converted:
         return convert(self._key, {**self._referable, self._key: manifest}, await self._options())
 
-    async def _options(self, service: Key | None = None) -> Options:
-        """Return the options for both forms; a ``service`` of ``32b09f17`` stays a name of the engine."""
-        specs = [row.spec for row in self._rows.values()]
-        is_together = any(spec.together for spec in specs)
-        deployed = await deployed_in(self._staging.context.services)
-        is_updated = deployed.is_updated or any(spec.pod for spec in specs)
-        with_address = {given.name for spec in specs if spec.pod for given in spec.pod.services}
-        if service and service.name not in with_address:
-            name = host_names(service.name, service.namespace)[-1]
-            is_updated &= not any(spec.together and name in spec.together.names for spec in specs)
-        # Both forms are converted as new workloads, since only their difference counts.
-        deployed = Deployed(versions=() if is_updated else EARLIER_VERSIONS)
-        return Options(await self._staging.stored_secrets(), together=is_together, deployed=deployed)
+    async def _options(self) -> Options:
+        """Return the options for both forms, which are converted as new: only their difference counts."""
+        is_together = any(row.spec.together for row in self._rows.values())
+        return Options(await self._staging.stored_secrets(), together=is_together)
 
 
 def _missing(wait: Wait) -> Remark:

@@ -15,9 +15,6 @@ from swarmlet.coordinator.store.commands import ExpireNodes, ForgetNodes
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.model.membership import NodeState
 
-#: The format of the database since which coordinators know ephemeral tokens.
-FORM: Final = 17
-
 #: Removed ephemeral nodes, but for those with lost volumes, blocked hardware, or the result of a replica.
 _UNNEEDED: Final = """
     SELECT node_uid, serial FROM node

@@ -6,7 +6,6 @@ Application functions: deterministic over a connection and a command.
 from __future__ import annotations
 
 import sqlite3
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -18,9 +17,6 @@ from swarmlet.coordinator.store.effects import Effects
 from swarmlet.errors import Code, error
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.records import NodeRecord
-
-#: The first format of the database with renamed nodes, and with tokens that have labels or replace a node.
-FORM: Final = 14
 
 
 def replaceable(db: sqlite3.Connection, node_uid: str) -> NodeRecord:

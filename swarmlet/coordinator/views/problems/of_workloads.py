@@ -21,7 +21,6 @@ from swarmlet.coordinator.views.conditions import (
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
-from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import few
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
@@ -77,7 +76,6 @@ def of_addresses(
             why,
             f"{_WHY} {workload.name}",
             workload=workload,
-            old_key=f"address:{row.workload_id}:{sha256_hex(why.encode())[:16]}",
         )
 
 

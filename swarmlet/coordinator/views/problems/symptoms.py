@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from swarmlet import __version__
+from swarmlet.model.agent_facts import Agent
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.causes import NO_CAUSE, Cause
+from swarmlet.model.compatibility import describe_outdated
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import advice, explain, is_ill
@@ -31,7 +34,6 @@ class Symptom(NamedTuple):
         workload: The workload that has it.
         summary: Its own sentence, if its kind has none.
         cause: ``detail`` as data.
-        old_key: The key under which ``75a9d9a9`` stored its dismissal, if that was another.
         has_data: Whether its node is down with data of applications, which ``detail`` names.
         note: The first part of the key of its note.
     """
@@ -46,7 +48,6 @@ class Symptom(NamedTuple):
     workload: AffectedWorkload | None = None
     summary: str = ""
     cause: Cause = NO_CAUSE
-    old_key: str = ""
     has_data: bool = False
     note: str = ""
 
@@ -76,6 +77,14 @@ def of_node(node: NodeRow) -> Iterator[Symptom]:
         yield Symptom(f"{name}:{uid}", kind, name, explain([name]), advice([name]), node=node)
     if not ailments and node.next_step and node.availability is Availability.ACTIVE:
         yield Symptom(f"node:{uid}", kind, node.reason, node.reason, node.next_step, node=node)
+
+
+def of_agent(node: NodeRow, agent: Agent) -> Iterator[Symptom]:
+    """Yield the symptom of a connected node whose agent gets no new workloads until it is updated."""
+    if agent.update_step and node.state is NodeState.READY:
+        key, detail = f"outdated:{node.node_uid}:{__version__}", describe_outdated(node.version)
+        group = f"{detail}: {agent.update_step}"
+        yield Symptom(key, ProblemKind.NODES_AILING, group, detail, agent.update_step, node=node)
 
 
 def of_note(note: Note) -> Symptom:

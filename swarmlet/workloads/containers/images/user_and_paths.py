@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from swarmlet.model.features import begins_as_root
 from swarmlet.model.spec import ContainerOptions, Isolation, is_root
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload_rights import begins_as_root
 from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
 
 #: The user of a container that may not begin as root, if its image has no volume of another user.

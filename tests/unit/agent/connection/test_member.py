@@ -22,6 +22,7 @@ from swarmlet.link import network_messages as net
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Lease
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.states import AssignmentState
@@ -91,7 +92,7 @@ class Half:
 
     def hello(self):
         return m.Hello(
-            m.PROTOCOL_VERSION,
+            PROTOCOL,
             "0",
             "boot",
             "pi",

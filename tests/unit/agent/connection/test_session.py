@@ -48,7 +48,6 @@ from swarmlet.agent.connection.events import (
 from swarmlet.agent.connection.session import TABLE, Session, State
 from swarmlet.link.messages import (
     MOST_ASSIGNMENTS,
-    PROTOCOL_VERSION,
     Challenge,
     Desired,
     Goodbye,
@@ -71,6 +70,7 @@ from swarmlet.link.messages import (
 )
 from swarmlet.link.shared_events import IllegalEventError
 from swarmlet.link.stream_messages import LogsOpen, SecretSent, SecretWant, StreamClose
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
@@ -81,10 +81,10 @@ CLUSTER = "ab" * 16
 NOW_MS = 1_800_000_000_000
 SETTINGS = Settings(CLUSTER, "home", ("10.0.0.1:7946",), (b"\x01" * 32,), 5000, 15000)
 PROFILE = Profile("n", Hardware(), Capabilities(), Classification("Edge", (), ""))
-CHALLENGE = Challenge(PROTOCOL_VERSION, CLUSTER, "home", NOW_MS, "10.0.0.9:1")
+CHALLENGE = Challenge(PROTOCOL, CLUSTER, "home", NOW_MS, "10.0.0.9:1", PROTOCOL)
 WELCOME = Welcome("garden", SETTINGS, NOW_MS)
 RENEWED = Renewed((b"leaf",), SETTINGS, NOW_MS)
-HELLO = Hello(PROTOCOL_VERSION, "0", "b", "n", PROFILE, 0)
+HELLO = Hello(PROTOCOL, "0", "b", "n", PROFILE, 0)
 
 
 def assignment(number):
@@ -147,10 +147,7 @@ def test_what_comes_before_the_challenge_ends_the_session(event):
 
 
 def test_another_cluster_or_protocol_is_left():
-    for odd in (
-        Challenge(PROTOCOL_VERSION, "00" * 16, "x", NOW_MS, ""),
-        Challenge(99, CLUSTER, "home", NOW_MS, ""),
-    ):
+    for odd in (Challenge(PROTOCOL, "00" * 16, "x", NOW_MS, ""),):
         assert Drive().feed(Opened(), odd).end.outcome is Outcome.LOST
 
 

@@ -47,7 +47,7 @@ from swarmlet.system.caller import Caller
 from tests.fakes.coordinator import CLUSTER_ID, inside
 from tests.fakes.history import twin
 from tests.fakes.mesh import QuietMesh
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 
 KEY = bytes(range(32))
 
@@ -872,21 +872,11 @@ async def test_what_could_not_be_started_has_an_empty_output(tmp_path) -> None:
 
 async def test_all_replicas_are_told_by_lines_and_only_those_of_the_workload(tmp_path) -> None:
     async with running(tmp_path) as client:
-        client.parts.cluster.put_features(client.parts.cluster.assignments[client.name].node_uid, ("lines",))
+        client.parts.cluster.put_agent(client.parts.cluster.assignments[client.name].node_uid, AGENT)
         client.nodes.written = [b"0.1 5 o one\n7.1 6 o not its own\n0.1 0 s \n- 0 s \n"]
         status, text = await client.ask("GET", "/v1/workloads/work/lines?tail=7&since=3")
         assert (status, text) == (200, b"0.1 5 o one\n")
         assert client.nodes.asked == (client.name.removesuffix(".0.1"), Range(tail=7, since_ms=3), True)
-
-
-async def test_lines_of_an_agent_that_tells_no_times_come_without(tmp_path) -> None:
-    async with running(tmp_path) as client:
-        for uid in client.parts.cluster.nodes:
-            client.parts.cluster.put_features(uid, ())
-        client.nodes.written = [b"one\ntw", b"o"]
-        _, text = await client.ask("GET", "/v1/workloads/work/lines?since=3")
-        assert [line for line in text.splitlines() if line[0] != ord("-")] == [b"0.1 0 o one", b"0.1 0 O two"]
-        assert b"pi: the node's agent is too old to report timestamps" in text
 
 
 async def test_lines_say_which_output_is_gone(tmp_path) -> None:

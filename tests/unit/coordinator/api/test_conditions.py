@@ -18,13 +18,13 @@ from swarmlet.coordinator.views.problems.causes import problems
 from swarmlet.coordinator.views.problems.symptoms import Symptom
 from swarmlet.link.network_messages import Names, NetworkReport
 from swarmlet.model.causes import Cause, CauseKind
-from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.health.rules import with_output
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_api import WORK, Client, api
 from tests.unit.coordinator.api.test_problems import SERVICE, listed, replicas, started, summaries, turn
 
@@ -49,7 +49,7 @@ async def cluster(tmp_path, *nodes: str):
     async with api(tmp_path) as client:
         client.uids = [await client.parts.join(name) for name in nodes or ["pi"]]
         for uid in client.uids:
-            client.parts.cluster.put_features(uid, names())
+            client.parts.cluster.put_agent(uid, AGENT)
         yield client
 
 

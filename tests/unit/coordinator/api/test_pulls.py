@@ -21,12 +21,11 @@ from swarmlet.errors import error
 from swarmlet.manifests.compose import to_deploy_file
 from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import read
-from swarmlet.model import features
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Kind, WorkloadSpec, pinned_image
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.api.test_api import Client, QuietMesh, api, services_of
 from tests.unit.coordinator.control.deployments.test_deploy import deploy
 
@@ -113,7 +112,7 @@ class Shop:
 async def shop(tmp_path, monkeypatch) -> AsyncIterator[Shop]:
     async with api(tmp_path) as client:
         uid = await client.parts.join("pi", profile=profile("pi", engine="docker"), capabilities=("docker",))
-        client.parts.cluster.put_features(uid, features.names())
+        client.parts.cluster.put_agent(uid, AGENT)
         made = Shop(client)
         monkeypatch.setattr(image_survey, "fetch_image", made.fetch)
         monkeypatch.setattr(pull_loop, "tidy_images", made.tidy)

@@ -13,10 +13,9 @@ from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.deploy.plan import apply, plan
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.errors import SwarmletError
-from swarmlet.model import features
 from swarmlet.model.pasted_file import DomainEdit, EditRequest, FileView, PastedFile
 from swarmlet.model.versions import RollbackRequest
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.api.test_api import api
 
 COMPOSE = """\
@@ -66,7 +65,7 @@ async def in_project(tmp_path: Path, steps) -> None:
     (folder := tmp_path / "shop").mkdir()
     async with api(tmp_path, planning=False) as client:
         uid = await client.parts.join("pi", capabilities=("docker",), profile=profile("pi", engine="docker"))
-        client.parts.cluster.put_features(uid, features.names())
+        client.parts.cluster.put_agent(uid, AGENT)
         await asyncio.to_thread(steps, Project(folder, Api(client.path)))
 
 

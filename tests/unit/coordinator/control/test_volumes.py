@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swarmlet.model import features
 from swarmlet.model.states import AssignmentState
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.control.deployments.test_deploy import deploy, placed, run_all, shown
 
@@ -20,7 +20,7 @@ DB = {
 
 async def ready(client, *names: str) -> None:
     for name in names:
-        client.parts.cluster.put_features(await client.parts.join(name), features.names())
+        client.parts.cluster.put_agent(await client.parts.join(name), AGENT)
 
 
 @pytest.mark.parametrize(
@@ -100,6 +100,6 @@ async def test_a_backup_waits_for_a_node_that_a_restarted_coordinator_has_not_he
         await deploy(client, DB)
         await placed(client, "db", 1)
         await run_all(client, "db")
-        client.parts.cluster.features.clear()
+        client.parts.cluster.agents.clear()
         _, answer = await client.ask("POST", "/v1/backups/db/export", {"source": "a"})
         assert answer["error"]["code"] == "SWL-518", "after this error a backup goes on"

@@ -10,7 +10,6 @@ from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, refuse
 from swarmlet.coordinator.scheduling.scoring import worth
 from swarmlet.model.constraints import explain, parse_constraint
 from swarmlet.model.devices import Lent
-from swarmlet.model.features import names
 from swarmlet.model.gpus import Gpu
 from swarmlet.model.health import Health
 from swarmlet.model.interpreter import Interpreter
@@ -116,7 +115,7 @@ def test_a_node_that_takes_no_work_says_who_wants_that(availability: Availabilit
 )
 def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabilities, lent, why) -> None:
     row, demand = node(capabilities=capabilities), demand_of(spec(devices=("i2c",)))
-    refusal = refuse(demand, row, facts_of(row, features=names(), lent=lent), Usage())
+    refusal = refuse(demand, row, facts_of(row, lent=lent), Usage())
     assert refusal == (None if why is None else NodeRefusal("device", why))
 
 
@@ -143,7 +142,7 @@ def test_work_with_a_device_goes_where_that_is_lent_allowed_and_there(capabiliti
 )
 def test_work_with_a_folder_goes_where_that_is_lent(lent, why) -> None:
     row, demand = node(), demand_of(spec(kind=Kind.PROCESS, folders=(Folder("films", "/films"),)))
-    refusal = refuse(demand, row, facts_of(row, features=names(), lent=(lent,)), Usage())
+    refusal = refuse(demand, row, facts_of(row, lent=(lent,)), Usage())
     assert refusal == (None if why is None else NodeRefusal("folder", why))
 
 
@@ -221,7 +220,7 @@ def crowd(limits: dict[str, float], kinds: list[Kind], asked: Kind) -> str:
         usage = usage.plus(Resources())
     image = {"image": "a", "command": ()} if asked is Kind.CONTAINER else {}
     demand = demand_of(workload(kind=asked, **image).spec)
-    refused = refuse(demand, row, facts_of(row, features=names()), usage)
+    refused = refuse(demand, row, facts_of(row), usage)
     for _ in kinds:
         usage = usage.minus(Resources())
     assert usage == Usage()
@@ -248,7 +247,7 @@ def test_python_goes_where_its_packages_run() -> None:
 
     def told(python: Interpreter | None) -> NodeRefusal | None:
         row = node(profile=msgspec.structs.replace(profile(), python=python))
-        return refuse(demand, row, facts_of(row, features=("python",)), Usage())
+        return refuse(demand, row, facts_of(row), Usage())
 
     assert told(Interpreter("cp311", "manylinux_2_41_x86_64")) is None
     refused = told(Interpreter("cp313", "musllinux_1_2_armv7l"))
@@ -258,21 +257,20 @@ def test_python_goes_where_its_packages_run() -> None:
 
 
 @pytest.mark.parametrize(
-    ("glibc", "features", "reason"),
+    ("glibc", "reason"),
     [
-        ("manylinux_2_41_x86_64", ("python-builds",), ""),
-        ("manylinux_2_31_x86_64", ("python-builds",), "for which no packages were uploaded"),
-        ("manylinux_2_41_aarch64", ("python-builds",), "for which no packages were uploaded"),
-        (msgspec.UNSET, ("python-builds",), "agent found no glibc"),
-        (msgspec.UNSET, (), "choosing the Python version"),
+        ("manylinux_2_41_x86_64", ""),
+        ("manylinux_2_31_x86_64", "for which no packages were uploaded"),
+        ("manylinux_2_41_aarch64", "for which no packages were uploaded"),
+        (msgspec.UNSET, "agent found no glibc"),
     ],
 )
-def test_a_standalone_python_goes_where_the_machines_glibc_runs_it(glibc, features, reason) -> None:
+def test_a_standalone_python_goes_where_the_machines_glibc_runs_it(glibc, reason) -> None:
     build = File("cpython.tar.gz", "0" * 64, 1, unpack=True)
     made = (Packages(Interpreter("cp312", "manylinux_2_36_x86_64"), (build,)),)
     own = Interpreter("cp313", "musllinux_1_2_x86_64")
     row = node(profile=msgspec.structs.replace(profile(), python=own, glibc=glibc))
-    facts = facts_of(row, features=("python", *features))
+    facts = facts_of(row)
     refused = refuse(demand_of(spec(kind=Kind.PYTHON, packages=made)), row, facts, Usage())
     assert reason in refused.reason if reason else refused is None
 
@@ -281,7 +279,7 @@ def test_a_node_whose_python_is_closed_to_workloads_takes_none_that_is_python() 
     row = node(profile=msgspec.structs.replace(profile(), python_closed="/root"))
 
     def told(kind: Kind) -> NodeRefusal | None:
-        return refuse(demand_of(spec(kind=kind)), row, facts_of(row, features=("python",)), Usage())
+        return refuse(demand_of(spec(kind=kind)), row, facts_of(row), Usage())
 
     refused = told(Kind.PYTHON)
     assert refused is not None
@@ -296,11 +294,11 @@ def test_a_node_whose_python_is_closed_to_workloads_takes_none_that_is_python() 
 def test_files_that_are_more_than_a_node_lends_go_elsewhere() -> None:
     demand = demand_of(spec(files=(File("data", "1", 120_000_000),)))
     row = node(limits={"storage_gb": 0.1})
-    refused = refuse(demand, row, facts_of(row, features=("files",)), Usage())
+    refused = refuse(demand, row, facts_of(row), Usage())
     assert refused == NodeRefusal(
         "storage", "the workload's files need 120.0 MB, and the node allows 100 MB of disk"
     )
-    assert refuse(demand, node(), facts_of(node(), features=("files",)), Usage()) is None
+    assert refuse(demand, node(), facts_of(node()), Usage()) is None
 
 
 T4, DARK = Gpu("NVIDIA T4", 16_000), Gpu("NVIDIA T4", lacks="the GPU's driver is not loaded")
@@ -322,7 +320,7 @@ def test_gpus_are_whole_and_each_is_the_work_of_one(there, allowed, taken, asked
     row = node(profile=profile(gpus=there), capabilities=("gpu",) if allowed else ())
     usage = Usage().plus(Resources(gpus=taken))
     demand = demand_of(workload(resources=Resources(gpus=asked)).spec)
-    refused = refuse(demand, row, facts_of(row, features=names()), usage)
+    refused = refuse(demand, row, facts_of(row), usage)
     assert (refused and refused.reason) == why
     assert usage.minus(Resources(gpus=taken)) == Usage()
 
@@ -330,7 +328,7 @@ def test_gpus_are_whole_and_each_is_the_work_of_one(there, allowed, taken, asked
 def test_a_node_without_a_gpu_is_no_place_for_work_with_gpus_however_idle_it_is() -> None:
     """A daemon does not wait for a replica there."""
     asked = demand_of(workload(resources=Resources(gpus=1)).spec)
-    assert barred(asked, facts_of(node(), features=names())) == NodeRefusal("gpu", "the node has no GPU")
+    assert barred(asked, facts_of(node())) == NodeRefusal("gpu", "the node has no GPU")
 
 
 def test_an_agent_of_the_first_release_is_given_no_work_with_gpus() -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from swarmlet.coordinator.group.voter_choice import steadiest
-from swarmlet.model.features import VOTES
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import Ailment
 from tests.fakes.records import node
@@ -15,13 +14,11 @@ OLDEST = {"seen": "192.0.2.7", "state_since_ms": 10}
 
 def chosen(**changes: object) -> str | None:
     """Return who is chosen of a younger node and an older one with these changes."""
-    given = {"features": (VOTES,), "ailments": (), **OLDEST, **changes}
-    features, ailments = given.pop("features"), given.pop("ailments")
+    given = {"greeted": True, "ailments": (), **OLDEST, **changes}
+    greeted, ailments = given.pop("greeted"), given.pop("ailments")
     nodes = [node("young", seen="192.0.2.8", state_since_ms=20), node("old", **given)]
     uids = [one.node_uid for one in nodes]
-    found = steadiest(
-        nodes, dict(zip(uids, [(VOTES,), features], strict=True)), {uids[1]: ailments}, {"192.0.2.1"}
-    )
+    found = steadiest(nodes, uids if greeted else uids[:1], {uids[1]: ailments}, {"192.0.2.1"})
     return next((one.name for one in nodes if one.node_uid == found), None)
 
 
@@ -33,7 +30,7 @@ def test_the_one_that_has_been_there_for_longest_votes() -> None:
 @pytest.mark.parametrize(
     "against",
     [
-        {"features": ()},
+        {"greeted": False},
         {"ailments": (Ailment.METERED,)},
         {"ailments": (Ailment.READ_ONLY,)},
         {"labels": {"swarmlet/long-lease": "true"}},

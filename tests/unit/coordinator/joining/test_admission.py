@@ -9,12 +9,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swarmlet import __version__
 from swarmlet.coordinator.joining import admission_rules
 from swarmlet.coordinator.joining.admission_rules import Admit, Applicant, Ceiling, Repeat
 from swarmlet.coordinator.store import time_limits
 from swarmlet.coordinator.store.results import Admission, AdmissionFacts
 from swarmlet.link.messages import Hello, JoinRequest, Refused, encode
 from swarmlet.model.classification import NODE_CLASSES, classify
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.membership import NodeState
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.records import NodeRecord, TokenRecord
@@ -66,7 +68,7 @@ def applicant(**given_: Any) -> Applicant:
         "proof": b"",
         "name": "pi",
         "profile": profile(),
-        "version": "0.1.0",
+        "version": __version__,
     }
     request |= {
         key: given_.pop(key) for key in ("name", "profile", "version", "capabilities") if key in given_
@@ -265,8 +267,8 @@ def test_t8_what_is_allowed_is_kept() -> None:
 
 def hello(made: Profile, **given_: Any) -> Hello:
     fields = {
-        "protocol": 1,
-        "version": "0.1.0",
+        "protocol": PROTOCOL,
+        "version": __version__,
         "boot_id": "b",
         "name": "pi",
         "profile": made,
@@ -295,8 +297,8 @@ IMPOSSIBLE = [
 
 @pytest.mark.parametrize("made", IMPOSSIBLE)
 def test_a_number_that_no_device_has_is_refused_and_changes_no_member(made: Profile) -> None:
-    assert admission_rules.shape_refusal(profile(), "0.1.0") is None
-    refusal = admission_rules.shape_refusal(made, "0.1.0")
+    assert admission_rules.shape_refusal(profile(), __version__) is None
+    refusal = admission_rules.shape_refusal(made, __version__)
     assert refusal is not None
     assert refusal.code == "SWL-608"
     member = node("pi", profile=profile())

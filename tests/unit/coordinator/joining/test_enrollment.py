@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.coordinator.authority import ca
 from swarmlet.coordinator.authority.files import AuthorityFiles
 from swarmlet.coordinator.joining.enrollment import QUEUE, Enrollment
@@ -32,6 +32,7 @@ from swarmlet.link.messages import (
     Settings,
     encode,
 )
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.membership import NodeState
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
 from swarmlet.model.requests import MintRequest
@@ -117,7 +118,7 @@ def ask(token: _native.Token, *, exporter: bytes = EXPORTER, key: Any = None, **
         "proof": token.proof(csr, exporter),
         "name": "pi",
         "profile": profile("pi"),
-        "version": "0.1.0",
+        "version": __version__,
     }
     return JoinRequest(**{**fields, **given_})
 
@@ -337,7 +338,7 @@ async def test_t8_a_later_hello_is_cut_by_the_same_token_also_after_a_restart(tm
             Capabilities(gpu_count=8),
             Classification("DataCenter", (), ""),
         )
-        hello = Hello(1, "0.1.0", "boot", "pi", boast, 0)
+        hello = Hello(PROTOCOL, __version__, "boot", "pi", boast, 0)
         told = world.enrollment.updated(node, hello, HERE)
         fresh = Enrollment(
             world.apply, world.store, world.authority, {}, world.enrollment.settings, world.clock
@@ -593,7 +594,7 @@ async def test_a_device_that_says_all_when_it_joins_brings_no_news_with_its_firs
         request = ask(await world.token(), boot_id="b1", limits={"cpu_cores": 2.0})
         admitted = await join(world, request)
         node = await world.store.read(queries.node, admitted.node_uid)
-        hello = Hello(1, "0.1.0", "b1", node.name, request.profile, 0, limits={"cpu_cores": 2.0})
+        hello = Hello(PROTOCOL, __version__, "b1", node.name, request.profile, 0, limits={"cpu_cores": 2.0})
         said = world.enrollment.updated(node, hello, HERE)
         assert not said.clamped
         for name in ("boot_id", "version", "profile", "limits", "seen"):

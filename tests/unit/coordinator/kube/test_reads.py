@@ -17,9 +17,9 @@ from swarmlet.coordinator.kube.routes import ROUTES
 from swarmlet.coordinator.store.commands import LabelNode
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.tables import KINDS
-from swarmlet.model import features
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 from tests.unit.coordinator.control.access.test_scopes import lab
 
@@ -71,7 +71,7 @@ class Api(NamedTuple):
 @contextlib.asynccontextmanager
 async def served(tmp_path) -> AsyncIterator[Api]:
     async with outside(tmp_path, planning=True) as far:
-        far.parts.cluster.put_features(await far.parts.join("pi"), features.names())
+        far.parts.cluster.put_agent(await far.parts.join("pi"), AGENT)
         yield Api(far, await far.token("root", Granted.ADMIN))
 
 

@@ -20,10 +20,10 @@ from swarmlet.coordinator.nodes.reports import without_sealed
 from swarmlet.coordinator.store.commands import LabelNode
 from swarmlet.coordinator.store.work_commands import PushImage, ReportObserved
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, LAST_APPLIED
-from swarmlet.model import features
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, of_container, thing, workload
 
 MARK = "m4rker"
@@ -105,7 +105,7 @@ async def test_markers_are_in_no_answer_to_others_in_no_file_and_in_no_log(tmp_p
     async with kube_api(tmp_path, planning=True) as kube:
         parts = kube.far.parts
         node = await parts.join("pi")
-        parts.cluster.put_features(node, features.supported(item.name for item in features.FEATURES))
+        parts.cluster.put_agent(node, AGENT)
         await parts.apply(LabelNode, node_uid=node, labels={"room": "lab"})
         await kube.create(thing("Secret", "pw", stringData={"key": f"{MARK}-secret"}), _copying())
         await kube.admin_api("deployments", {"app": "shop", "workloads": [COPYING]})

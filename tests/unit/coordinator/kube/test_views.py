@@ -12,14 +12,13 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.kube.tables import table
 from swarmlet.errors import error
-from swarmlet.model import features
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import title_of
 from swarmlet.model.volumes import Kept
 from swarmlet.workloads.exit_reasons import Exit, describe
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.kube.test_reads import APPS, PODS, Api, served
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, thing, workload
 
@@ -215,7 +214,7 @@ async def test_data_on_two_nodes_keeps_a_statefulset_alone_spread_and_all_say_so
             uid = await kube.far.parts.join(
                 name, profile=profile(name, engine="docker"), capabilities=("docker",), version=version
             )
-            cluster.put_features(uid, features.names())
+            cluster.put_agent(uid, AGENT)
             node = cluster.nodes[uid]
             volumes = (Kept(kube.spec("db").name, number, "data"),)
             cluster.put_node(replace(node, profile=replace(node.profile, volumes=volumes)))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet import _native
+from swarmlet import __version__, _native
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.host.limiter import Rate
 from swarmlet.coordinator.nodes import members as module
@@ -33,6 +33,7 @@ from swarmlet.coordinator.store.work_commands import (
 from swarmlet.errors import error
 from swarmlet.link import messages as m
 from swarmlet.link import stream_messages
+from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.log_lines import Range
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import AssignmentState
@@ -140,13 +141,13 @@ class Cluster:
 
 def greeting(**given) -> m.Hello:
     return m.Hello(**{
-        "protocol": 1, "version": "0.1.0", "boot_id": "boot", "name": "pi", "profile": profile("pi"),
+        "protocol": PROTOCOL, "version": __version__, "boot_id": "boot", "name": "pi", "profile": profile("pi"),
         "generation": 0,
         **given,
     })  # fmt: skip
 
 
-JOIN = m.JoinRequest(b"", b"", b"", "pi", profile("pi"), "0.1.0")
+JOIN = m.JoinRequest(b"", b"", b"", "pi", profile("pi"), __version__)
 
 
 @contextlib.asynccontextmanager

@@ -12,7 +12,6 @@ from swarmlet.coordinator.nodes.network_tables import _Sent
 from swarmlet.coordinator.store.work_commands import Place, PlanAssignments, SubmitWorkload
 from swarmlet.link import messages as m
 from swarmlet.link import network_messages as net
-from swarmlet.model.features import names
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import MOST_PORTS
 from swarmlet.workloads.network.table import Table
@@ -95,16 +94,16 @@ async def rounds_end(one: Cluster) -> None:
     await one.parts.until(lambda: not (tables._is_due or tables._is_sending))
 
 
-async def test_the_table_comes_before_the_work_and_only_to_agents_that_know_and_need_it(tmp_path) -> None:
+async def test_the_table_comes_before_the_work_and_only_to_agents_that_need_it(tmp_path) -> None:
     async with cluster(tmp_path, planning=False) as one:
-        uids = [await one.parts.join(name) for name in ("new", "old", "idle")]
-        new, old, idle = [await one.connect(uid, features=() if uid == uids[1] else names()) for uid in uids]
+        uids = [await one.parts.join(name) for name in ("web", "db", "idle")]
+        web, _, idle = [await one.connect(uid) for uid in uids]
         await place(one, web=uids[0], db=uids[1])
         await rounds_end(one)
-        assert [type(message) for message in one.wire.said[new][-2:]] == [net.NetworkRows, m.Desired]
-        assert table_of(one, new).routes["shop"].keys() == {"shop-web", "shop-db"}
-        assert one.said(old, net.NetworkRows) == one.said(idle, net.NetworkRows) == []
-        assert one.said(old, m.Welcome)[0].network
+        assert [type(message) for message in one.wire.said[web][-2:]] == [net.NetworkRows, m.Desired]
+        assert table_of(one, web).routes["shop"].keys() == {"shop-web", "shop-db"}
+        assert one.said(idle, net.NetworkRows) == []
+        assert one.said(web, m.Welcome)[0].network
 
 
 async def test_a_report_reaches_all_callers_and_a_full_connection_once_it_has_room(
@@ -113,7 +112,7 @@ async def test_a_report_reaches_all_callers_and_a_full_connection_once_it_has_ro
     monkeypatch.setattr(network_tables, "_REST", 0)
     async with cluster(tmp_path, planning=False) as one:
         uids = {name: await one.parts.join(name) for name in ("web", "slow", "db")}
-        web, slow, db = [await one.connect(uid, features=names()) for uid in uids.values()]
+        web, slow, db = [await one.connect(uid) for uid in uids.values()]
         await place(one, **uids)
         await one.parts.observe("db.0.1", AssignmentState.RUNNING)
         await rounds_end(one)
@@ -134,7 +133,7 @@ async def test_a_report_reaches_all_callers_and_a_full_connection_once_it_has_ro
 
 async def test_a_node_that_returns_with_an_outdated_table_loses_its_rows_and_neighbours(tmp_path) -> None:
     async with cluster(tmp_path, planning=False) as one:
-        conn, table = await one.connect(await one.parts.join("pi"), features=names()), Table()
+        conn, table = await one.connect(await one.parts.join("pi")), Table()
         table.apply(net.NetworkRows({"w": net.Member("w", "shop"), "gone": net.Neighbour("gone", ("1",))}))
         one.say(conn, net.NetworkHello(tuple(table.neighbours)))
         table.apply(await one.hears(conn, net.NetworkRows))

@@ -5,15 +5,13 @@ from __future__ import annotations
 import random
 from collections import deque
 
-import pytest
-
 from swarmlet.agent.connection.events import Applied, Apply, Opened, Received, Send
 from swarmlet.agent.connection.session import Session
 from swarmlet.coordinator.feasibility.facts import Usage, demand_of, facts_of
 from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS, refuse
 from swarmlet.coordinator.nodes.dispatcher import Dispatch, Wanted
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Challenge, Desired, Settings, Welcome, encode
-from swarmlet.model import features
+from swarmlet.model.compatibility import PROTOCOL
 from tests.fakes.records import desired, node, spec
 
 CLUSTER = "ab" * 16
@@ -22,15 +20,13 @@ CLUSTER = "ab" * 16
 class Today:
     """A node with today's session; what it applies is kept in memory."""
 
-    features = features.names()
-
     def __init__(self, generation: int = 0, *held) -> None:
         self.generation = generation
         self.has = {one.assignment_id: one for one in held}
         self.log: list[Desired] = []
         self.session = Session(CLUSTER, 10)
         settings = Settings(CLUSTER, "home", (), (), 5000, 15_000)
-        for message in (Challenge(1, CLUSTER, "home", 5, ""), Welcome("n", settings, 5)):
+        for message in (Challenge(1, CLUSTER, "home", 5, "", PROTOCOL), Welcome("n", settings, 5)):
             if message.__class__ is Challenge:
                 self.session.handle(Opened())
             self.session.handle(Received(message))
@@ -57,42 +53,13 @@ class Today:
         return True
 
 
-class Released(Today):
-    """A node of the first release: the rule of its session for desired state, as it was."""
-
-    features = ()
-
-    def __init__(self, generation: int = 0, *held) -> None:
-        super().__init__(generation, *held)
-        self.parts: list[Desired] = []
-        self.resyncing = False
-
-    def hear(self, message: Desired) -> list[int]:
-        if not message.full:
-            self.parts = []
-            if self.resyncing or self.apply(message):
-                return []
-            self.resyncing = True
-            return [self.generation]
-        if self.parts and self.parts[0].generation != message.generation:
-            self.parts = []
-        self.parts.append(message)
-        assert sum(len(part.assignments) for part in self.parts) <= MOST_ASSIGNMENTS, "it cuts the connection"
-        if message.more:
-            return []
-        whole = tuple(one for part in self.parts for one in part.assignments)
-        self.parts, self.resyncing = [], False
-        self.apply(Desired(message.generation, 0, full=True, assignments=whole))
-        return []
-
-
 class Line:
     """Between a coordinator and a node; takes ``room`` messages at a time."""
 
     def __init__(self, device: Today, room: int = 2) -> None:
         self.device = device
         self.dispatch = Dispatch()
-        self.dispatch.greeted(device.generation, device.features)
+        self.dispatch.greeted(device.generation)
         self.queue: deque[Desired] = deque()
         self.room = room
         self.bytes = 0
@@ -137,23 +104,18 @@ def stopped(assignment):
     return desired(assignment.assignment_id, spec=assignment.spec, stop=True)
 
 
-both = pytest.mark.parametrize("kind", [Today, Released])
-
-
-@both
-def test_a_full_line_takes_a_large_snapshot_once_and_in_order(kind) -> None:
+def test_a_full_line_takes_a_large_snapshot_once_and_in_order() -> None:
     many = work(1000)
-    line = Line(kind())
+    line = Line(Today())
     line.settle(told(7, many))
     assert list(line.device.has.values()) == many
     assert len(line.device.log) == 1
     assert line.bytes < 1.02 * sum(len(encode(Desired(7, 0, full=True, assignments=(one,)))) for one in many)
 
 
-@both
-def test_what_is_to_stop_comes_before_the_rest_of_a_snapshot(kind) -> None:
+def test_what_is_to_stop_comes_before_the_rest_of_a_snapshot() -> None:
     many = work(1000)
-    line = Line(kind(5, *many))
+    line = Line(Today(5, *many))
     line.send_changes(told(7, many))
     for _ in range(5):
         line.drain(told(7, many))
@@ -166,22 +128,20 @@ def test_what_is_to_stop_comes_before_the_rest_of_a_snapshot(kind) -> None:
     assert line.device.has == {one.assignment_id: one for one in after}
 
 
-@both
-def test_what_was_to_stop_while_the_node_was_away_comes_first(kind) -> None:
+def test_what_was_to_stop_while_the_node_was_away_comes_first() -> None:
     many = work(200)
     after = [*many[:-1], stopped(many[-1])]
-    line = Line(kind(5, *many), room=1)
+    line = Line(Today(5, *many), room=1)
     line.send_changes(told(9, after))
     assert [one.assignment_id for one in line.queue[0].assignments] == ["a199"]
     line.settle(told(9, after))
     assert line.device.has == {one.assignment_id: one for one in after}
 
 
-@both
-def test_changes_while_a_snapshot_is_under_way_do_not_begin_it_anew_for_ever(kind) -> None:
+def test_changes_while_a_snapshot_is_under_way_do_not_begin_it_anew_for_ever() -> None:
     """Each time the line has room something else is placed and something else is to stop."""
     many = work(1000)
-    line = Line(kind(5, *many))
+    line = Line(Today(5, *many))
     now = told(7, many)
     line.send_changes(now)
     for turn in range(300):
@@ -195,12 +155,11 @@ def test_changes_while_a_snapshot_is_under_way_do_not_begin_it_anew_for_ever(kin
     assert line.bytes < 3 * whole
 
 
-@both
-def test_a_node_ends_nothing_that_was_wanted_all_the_time(kind, seed: int) -> None:
+def test_a_node_ends_nothing_that_was_wanted_all_the_time(seed: int) -> None:
     """Random changes over a line of random width, with snapshots that the node asks for in between."""
     dice = random.Random(seed)
     steady = work(80)
-    line = Line(kind(3, *steady))
+    line = Line(Today(3, *steady))
     others: dict[str, object] = {}
     for generation in range(4, 400):
         number = dice.randrange(80, 200)
@@ -221,7 +180,7 @@ def test_a_node_ends_nothing_that_was_wanted_all_the_time(kind, seed: int) -> No
 
 def test_a_snapshot_of_more_than_a_node_takes_is_completed_by_changes() -> None:
     many = [desired(f"a{number}") for number in range(MOST_ASSIGNMENTS + 50)]
-    line = Line(Released())
+    line = Line(Today())
     line.settle(told(7, many))
     assert list(line.device.has.values()) == many
 

@@ -20,9 +20,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.stream_messages import ContentNone, ContentWant, StreamClose, StreamOpen
 from swarmlet.link.stream_targets import ContentTarget, MetricsTarget, UsageTarget, VolumesTarget
-from swarmlet.model import features
 from swarmlet.model.log_lines import Range
-from tests.fakes.records import CLUSTER, node
+from tests.fakes.records import AGENT, CLUSTER, node
 from tests.unit.coordinator.nodes.test_relay import Channel
 
 
@@ -46,7 +45,7 @@ class Connected:
 async def test_an_agent_is_not_asked_for_what_is_newer_than_it(end: Any) -> None:
     cluster = ClusterState(CLUSTER)
     cluster.put_node(node("pi-1"))
-    cluster.put_features("uid-pi-1", (features.STREAMS,))
+    cluster.put_agent("uid-pi-1", AGENT)
     voices = {"uid-pi-1": cast("Peer", Connected())}
     streams = Streams(voices, cluster, SystemClock(), cast("Any", None), cast("Any", None))
     with pytest.raises(SwarmletError, match="too old for this command: update swarmlet on pi-1"):
@@ -68,7 +67,7 @@ async def test_a_file_is_sent_once_the_connection_is_no_longer_busy(
     content.add(digest, 0, 4, [b"text"])
     cluster, peer, tasks = ClusterState(CLUSTER), Member(), []
     cluster.put_node(node("pi-1"))
-    cluster.put_features(peer.node_uid, (features.STREAMS,))
+    cluster.put_agent(peer.node_uid, AGENT)
     peers = {peer.node_uid: peer}
     streams = Streams(
         peers, cluster, SystemClock(), content, lambda work: tasks.append(asyncio.create_task(work))

@@ -14,7 +14,6 @@ from swarmlet.coordinator.notifications import messages
 from swarmlet.coordinator.notifications.delivery import Outcome
 from swarmlet.coordinator.store.commands import Notice, RecordNotices
 from swarmlet.model.causes import Cause, CauseKind
-from swarmlet.model.features import names
 from swarmlet.model.membership import NodeState
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
@@ -22,6 +21,7 @@ from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.workloads.health.rules import with_output
 from tests.fakes.mesh import QuietMesh
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_api import api, services_of
 from tests.unit.coordinator.api.test_conditions import WEB, deploy, observe, updated
 from tests.unit.coordinator.api.test_problems import SERVICE, listed, replicas, started, turn
@@ -122,7 +122,7 @@ async def test_a_restart_repeats_nothing_and_forgets_nothing(opened) -> None:
 
 async def test_a_schedule_that_runs_every_minute_is_resolved_and_reported_again(opened, monkeypatch) -> None:
     async with opened() as (home, client):
-        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         monkeypatch.setattr(client.parts.clock, "wall_ms", home.wall_ms)
         job = {
             "name": "dump",
@@ -226,7 +226,7 @@ async def test_a_service_that_was_stopped_is_not_called_fixed(opened) -> None:
 
 async def test_failed_updates_of_a_service_that_is_then_stopped_are_closed_by_one_message(opened) -> None:
     async with opened() as (home, client):
-        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         workload_id, new = await updated(client)
         for version in (3, 0):
             await observe(client, new, AssignmentState.FAILED, exit_code=1, reason="exit code 1")
@@ -276,7 +276,7 @@ async def test_services_that_their_node_interrupts_one_by_one_are_one_message(op
 async def test_what_a_health_check_printed_is_in_the_problem_and_not_in_its_message(opened) -> None:
     reason, cause = with_output("health check failed: psql ended with exit code 2", "no table customers")
     async with opened() as (home, client):
-        client.parts.cluster.put_features(await client.parts.join("pi"), names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         (replica,) = await started(client, {**SERVICE, "name": "db", "health": {"command": ["psql"]}})
         await client.parts.observe(replica, AssignmentState.RUNNING, reason=reason, cause=cause)
         assert await home.titles(40) == ["db is unhealthy"]

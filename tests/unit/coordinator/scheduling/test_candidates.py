@@ -22,7 +22,7 @@ from swarmlet.model.health import Health
 from swarmlet.model.membership import RETURNED, Availability, NodeState
 from swarmlet.model.workload import Kind, OnPartition, Resources
 from tests.fakes.judging import EveryNode, summarise
-from tests.fakes.records import CLUSTER, assignment, node, profile, spec, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, spec, workload
 
 NAMES = [f"n{number}" for number in range(24)]
 #: Mostly well, so that there is something to choose from.
@@ -76,7 +76,9 @@ def clusters(draw) -> ClusterState:
     for name in names:
         made.put_node(draw(nodes(name)))
         made.put_health(f"uid-{name}", draw(st.sampled_from([Health.OK] * 5 + list(Health))))
-        made.put_features(f"uid-{name}", draw(st.sampled_from([(), ("gpus",), ("gpus",)])))
+        made.put_agent(
+            f"uid-{name}", draw(st.sampled_from([AGENT._replace(update_step="update"), AGENT, AGENT]))
+        )
     for number in range(draw(st.integers(0, 12)) if names else 0):
         asked = draw(RESOURCES)
         made.put_workload(workload(f"busy{number}", resources=asked))

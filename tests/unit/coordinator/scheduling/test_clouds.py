@@ -24,7 +24,6 @@ from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.views.metrics import Tally
 from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.model.cloud import ZONE, Cloud
-from swarmlet.model.features import VOTES
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -202,7 +201,7 @@ def test_a_service_outlasts_a_notice_until_another_node_fits(given) -> None:
         "the replica stays on a until another node can run it: a: the cloud provider is reclaiming"
         in made.workloads["w"].pending_reason
     )
-    made.put_features("uid-c", made.features["uid-a"])
+    made.put_agent("uid-c", made.agents["uid-a"])
     made.put_node(machine("c", "c"))
     assert (settle(made, 3_600_000), made.workloads["w"].pending_reason) == (["c"] * count, "")
 

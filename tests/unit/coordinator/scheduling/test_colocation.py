@@ -21,7 +21,6 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.errors import SwarmletError
-from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Moved
@@ -32,7 +31,7 @@ from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Kind, Resources, RestartPolicy
 from tests.fakes.judging import apply
-from tests.fakes.records import CLUSTER, assignment, node, profile, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, workload
 
 DATA = (Volume("data", "/data"),)
 
@@ -55,7 +54,7 @@ def service(name: str, app: str = "shop", **given: Any) -> WorkloadRecord:
 def cluster(nodes=(), workloads=(), assignments=()) -> ClusterState:
     made = ClusterState(CLUSTER)
     for one in nodes:
-        made.put_features(one.node_uid, features.names())
+        made.put_agent(one.node_uid, AGENT)
     made.load(nodes, workloads, assignments)
     return made
 

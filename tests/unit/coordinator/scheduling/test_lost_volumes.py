@@ -10,14 +10,13 @@ from swarmlet.coordinator.state.lost_volumes import losses, outdated_with
 from swarmlet.coordinator.views.overview import lost_volume_notes
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.messages import Hello
-from swarmlet.model import features
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import Mode, Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import MOST, Kept
 from swarmlet.model.workload import Kind
 from tests.fakes.fleet import Fleet
-from tests.fakes.records import node, profile
+from tests.fakes.records import AGENT, node, profile
 
 DATA = {"volumes": (Volume("data", "/data"),)}
 DECLARED = {"kind": Kind.CONTAINER, "image": "db:1", "app": "shop", "together": Together(("w",))}
@@ -43,7 +42,7 @@ def set_up_anew(fleet: Fleet) -> None:
     fleet.change("a", state=NodeState.REVOKED, replaced_by="uid-new")
     for record in list(fleet.cluster.live_on("uid-a")):
         fleet.cluster.put_assignment(replace(record, state=AssignmentState.LOST))
-    fleet.cluster.put_features("uid-new", features.names())
+    fleet.cluster.put_agent("uid-new", AGENT)
     fleet.cluster.put_node(
         replace(
             fleet.cluster.nodes["uid-b"], node_uid="uid-new", name="a", profile=profile("a", engine="docker")
@@ -163,7 +162,7 @@ def test_a_volume_that_is_missing_at_a_hello_is_lost_and_one_that_a_connected_no
     row = node("a", profile=replace(profile("a"), volumes=(KEPT,)))
 
     def after_hello(*volumes: Kept):
-        hello = Hello(1, "0", "boot", "a", profile("a"), 0, features=features.names(), volumes=volumes)
+        hello = Hello(1, "0", "boot", "a", profile("a"), 0, volumes=volumes)
         return greeted(row, profile("a"), hello, 10**9).volumes
 
     assert after_hello() == (replace(KEPT, lost=True),)

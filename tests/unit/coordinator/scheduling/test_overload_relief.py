@@ -13,7 +13,7 @@ from swarmlet.model.health import Health
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Resources, RestartPolicy
-from tests.fakes.records import CLUSTER, assignment, node, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, workload
 from tests.unit.coordinator.scheduling.test_schedules import GONE
 
 SERVICE = {"restart": RestartPolicy.ALWAYS}
@@ -23,7 +23,7 @@ def cluster(*works, on="uid-a") -> ClusterState:
     made = ClusterState(CLUSTER)
     made.load([node("a"), node("b")], works, [assignment(one.workload_id, node_uid=on) for one in works])
     for uid in made.nodes:
-        made.put_features(uid, ("tasks",))
+        made.put_agent(uid, AGENT)
     return made
 
 

@@ -7,15 +7,15 @@ from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.agent_facts import MAPS_ROOT, Agent
 from swarmlet.model.devices import Lent
-from swarmlet.model.features import MAPS_ROOT, names
 from swarmlet.model.gpus import Gpu
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.spec import ContainerOptions, Mode, Network, Port
 from swarmlet.model.views import WaitsFor
 from swarmlet.model.workload import Kind, Resources
-from tests.fakes.records import CLUSTER, assignment, node, profile, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, workload
 
 LENT = {"cpu_cores": 2.0}
 T4S = profile(gpus=(Gpu("T4"),) * 2)
@@ -31,7 +31,7 @@ def found(nodes, asked):
     busy = workload("busy", resources=Resources(cpu=2))
     cluster.load(nodes, [busy], [assignment("busy")] if nodes else [])
     for one in nodes:
-        cluster.put_features(one.node_uid, ("gpus", "devices", "network-rights", "starts"))
+        cluster.put_agent(one.node_uid, AGENT)
     return prospect_of(cluster, workload(**asked))
 
 
@@ -156,7 +156,7 @@ def test_who_asks_for_root_is_told_how_a_node_allows_it(capabilities, more, reas
     cluster = ClusterState(CLUSTER)
     work = workload("w", **IMAGE, user="root")
     cluster.load([node(profile=profile(engine="docker 27"), capabilities=capabilities)], [work], [])
-    cluster.put_features("uid-n", (*names(), *more))
+    cluster.put_agent("uid-n", Agent(frozenset(more)))
     assert plan(cluster, ("w",), PlanContext(0)).pending == ({"w": reason} if reason else {})
     assert prospect_of(cluster, work).remedy == remedy
 
@@ -173,7 +173,7 @@ def test_replicas_that_keep_their_own_port_from_each_other_are_told_how_each_has
     cluster = ClusterState(CLUSTER)
     cluster.load([node()], [web], [assignment("w")])
     for uid in ("uid-n", "uid-m"):
-        cluster.put_features(uid, names())
+        cluster.put_agent(uid, AGENT)
     found = prospect_of(cluster, web)
     assert found.waits_for is WaitsFor.ROOM
     assert found.remedy.startswith("use  -p 18080:  ")
@@ -183,20 +183,20 @@ def test_replicas_that_keep_their_own_port_from_each_other_are_told_how_each_has
 
 
 @pytest.mark.parametrize(
-    ("features", "remedy"),
+    ("agent", "remedy"),
     [
-        (names(opens=False), "add the port to SWARM_HOST_PORTS on n, and restart its agent"),
-        ((), "update swarmlet on n"),
+        (Agent(frozenset()), "add the port to SWARM_HOST_PORTS on n, and restart its agent"),
+        (AGENT._replace(update_step="run {it}"), "run {it}"),
     ],
 )
-def test_a_port_of_the_node_needs_its_owner_or_a_newer_agent(features, remedy) -> None:
+def test_a_port_of_the_node_needs_its_owner_or_a_newer_agent(agent, remedy) -> None:
     cluster, nas = ClusterState(CLUSTER), node(profile=profile(engine="docker 27"), capabilities=("docker",))
     cluster.load([nas], [], [])
-    cluster.put_features(nas.node_uid, features)
+    cluster.put_agent(nas.node_uid, agent)
     assert prospect_of(cluster, workload(**IMAGE, ports=(Port(port=80, host=8000),))).remedy == remedy
 
 
-def test_work_waits_for_a_node_that_has_not_told_its_features_since_the_start() -> None:
+def test_work_waits_for_a_node_that_has_not_said_hello_since_the_start() -> None:
     cluster = ClusterState(CLUSTER)
     cluster.load([node(state=NodeState.SUSPECT)], [], [])
     assert prospect_of(cluster, workload(mode=Mode.BATCH)) == (WaitsFor.NODE, "")

@@ -25,7 +25,7 @@ from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.workload import Kind, OnPartition, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 from tests.fakes.judging import planner_view
-from tests.fakes.records import CLUSTER, assignment, node, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, workload
 
 BERLIN = Schedule("30 4 * * *", "Europe/Berlin")
 GONE = PlanContext(now_ms=1000, gone_s={"uid-n": 2 * GRACE_S + 15})
@@ -39,7 +39,7 @@ def cluster(nodes, assignments, **given) -> ClusterState:
     made = ClusterState(CLUSTER)
     made.load(nodes, [backup(**given)], assignments)
     for one in nodes:
-        made.put_features(one.node_uid, ("schedules",))
+        made.put_agent(one.node_uid, AGENT)
     return made
 
 
@@ -51,7 +51,7 @@ def decide(nodes, assignments, **given) -> Plan:
 def test_only_a_node_whose_agent_knows_schedules_gets_one() -> None:
     made = ClusterState(CLUSTER)
     made.load([node("a"), node("b")], [backup()], [])
-    made.put_features("uid-b", ("schedules",))
+    made.put_agent("uid-b", AGENT)
     (placed,) = plan(made, made.take_dirty_workloads(), GONE).place
     assert placed.node_uid == "uid-b"
 

@@ -15,7 +15,7 @@ from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
-from tests.fakes.records import CLUSTER, assignment, node, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, workload
 
 POLICY = UpdatePolicy(healthy_for_s=10, deadline_s=60)
 
@@ -27,7 +27,7 @@ class Job:
         asked = {"mode": Mode.SERVICE, "restart": RestartPolicy.ON_FAILURE, "update": POLICY, **fields}
         self.cluster, self.now_ms = ClusterState(CLUSTER), 1000
         self.cluster.load([node()], [workload(**asked)], [assignment(state=state)])
-        self.cluster.put_features("uid-n", ("volumes",))
+        self.cluster.put_agent("uid-n", AGENT)
 
     def update(self) -> None:
         row = self.cluster.workloads["w"]

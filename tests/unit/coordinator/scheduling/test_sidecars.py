@@ -12,7 +12,6 @@ from swarmlet.coordinator.scheduling.sidecars import follows_update
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import SwarmletError
-from swarmlet.model import features
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
@@ -88,11 +87,11 @@ def test_an_update_that_paused_beside_its_old_copies_leaves_them_their_sidecars(
     assert follows_update(made, made.workloads["side"]) is waits
 
 
-def test_a_pod_goes_to_no_agent_without_sidecars() -> None:
+def test_a_pod_waits_as_a_whole_for_an_outdated_agent() -> None:
     made = cluster([host("n")], [WEB, SIDE])
-    made.put_features("uid-n", tuple(name for name in features.names() if name != "sidecars"))
+    made.put_agent("uid-n", AGENT._replace(update_step="update it"))
     assert settle(made) == {"web": [], "side": []}
-    assert "sidecars" in made.workloads["web"].pending_reason
+    assert "update it" in made.workloads["web"].pending_reason
     assert "this sidecar is waiting for its main workload web" in made.workloads["side"].pending_reason
 
 

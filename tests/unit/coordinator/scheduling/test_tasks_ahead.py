@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.nodes.dispatcher import wanted
@@ -13,23 +12,19 @@ from swarmlet.coordinator.scheduling.candidates import MOST_AHEAD, tasks_ahead
 from swarmlet.coordinator.scheduling.planner import explain, plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.model import features
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Resources
 from tests.fakes.judging import apply
-from tests.fakes.records import CLUSTER, assignment, node, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, workload
 
 NOW = PlanContext(now_ms=100_000)
-EARLIER_AGENT = tuple(name for name in features.names() if name != features.QUEUES)
 
 
-def after_three_tasks(
-    *, took_ms: int = 10, ago_ms: int = 10, has: tuple[str, ...] = features.names(), **spec: Any
-) -> ClusterState:
+def after_three_tasks(*, took_ms: int = 10, ago_ms: int = 10, **spec: Any) -> ClusterState:
     made = ClusterState(CLUSTER)
     made.load([node()], [workload(mode=Mode.BATCH, replicas=200, **spec)], [])
-    made.put_features("uid-n", has)
+    made.put_agent("uid-n", AGENT)
     for number in range(3):
         record = assignment(replica=number, created_ms=NOW.now_ms - ago_ms - took_ms)
         made.put_assignment(record)
@@ -52,17 +47,9 @@ def test_a_node_gets_as_many_tasks_ahead_as_it_has_just_finished_and_is_told_how
     assert {one.at_once for one in sent if not one.stop} == {at_once}
 
 
-@pytest.mark.parametrize(
-    "given", [{"took_ms": 5000}, {"has": EARLIER_AGENT}, {"resources": Resources(memory_mb=1)}], ids=str
-)
-def test_long_tasks_and_those_with_needs_are_not_sent_ahead_nor_any_to_an_earlier_agent(given) -> None:
+@pytest.mark.parametrize("given", [{"took_ms": 5000}, {"resources": Resources(memory_mb=1)}], ids=str)
+def test_long_tasks_and_those_with_needs_are_not_sent_ahead(given) -> None:
     assert placed(after_three_tasks(**given)) == placed(after_three_tasks(ago_ms=5000))
-
-
-def test_an_earlier_agent_gets_no_field_that_it_does_not_know() -> None:
-    made = after_three_tasks(has=EARLIER_AGENT)
-    placed(made)
-    assert {one.at_once for one in wanted(made, "uid-n", NOW.now_ms).assignments.values()} == {UNSET}
 
 
 def test_parallel_also_counts_the_tasks_that_wait_on_a_node() -> None:

@@ -14,7 +14,6 @@ from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.volume_affinity import at_home, home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.model import features
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.spec import Mode, Volume
@@ -23,7 +22,7 @@ from swarmlet.model.views import WaitsFor
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
-from tests.fakes.records import CLUSTER, assignment, node, profile, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, workload
 
 DATA = (Volume("data", "/data"),)
 
@@ -31,7 +30,7 @@ DATA = (Volume("data", "/data"),)
 def cluster(nodes=(), workloads=(), assignments=()) -> ClusterState:
     made = ClusterState(CLUSTER)
     for one in nodes:
-        made.put_features(one.node_uid, features.names())
+        made.put_agent(one.node_uid, AGENT)
     made.load(nodes, workloads, assignments)
     return made
 

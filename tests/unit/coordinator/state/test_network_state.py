@@ -202,7 +202,7 @@ PUBLISHED = Port(port=80, publish=8080)
     [
         ({}, {}, {"w:8080": PUBLISHED}),
         ({"capabilities": ()}, {}, {}),
-        ({"features": ()}, {}, {}),
+        ({"is_silent": True}, {}, {}),
         ({"seen": "127.0.0.1"}, {}, {}),
         ({}, {"stopping": True}, {}),
         ({}, {"ports": (Port(port=80),)}, {}),
@@ -220,8 +220,8 @@ def test_a_node_opens_a_published_port_if_its_owner_allows_it_and_nothing_else_h
 ) -> None:
     named = Named(is_here=lambda _boot, seen: seen == "127.0.0.1")
     named.node("a", capabilities=node.get("capabilities", ("ports",)), seen=node.get("seen", "192.0.2.1"))
-    if "features" in node:
-        named.cluster.put_features("a", node["features"])
+    if "is_silent" in node:
+        del named.cluster.agents["a"]
     named.run(workload("w", **{"kind": Kind.CONTAINER, "image": "web", "ports": (PUBLISHED,)} | fields), "a")
     assert named.state.table_of("a") == {key: net.NodePort("w", port) for key, port in expected.items()}
 

@@ -79,7 +79,7 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
             "backup-missed",
             "the backup is waiting for another volume transfer to finish",
         )
-        del parts.cluster.features[node.node_uid]
+        del parts.cluster.agents[node.node_uid]
         moved.set()
         (note,) = await until(lambda: transfers.look() or transfers.notes())
         assert "failed, and will be retried" in note.summary

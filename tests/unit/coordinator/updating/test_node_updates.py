@@ -19,7 +19,6 @@ from swarmlet.errors import SwarmletError, error
 from swarmlet.link.engine import WINDOW, Connection
 from swarmlet.link.stream_messages import StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import UpdateTarget
-from swarmlet.model.features import UPDATES
 from swarmlet.model.updates import FailedUpdate, UpdateStatus
 from tests.fakes.joiner import WAIT_S, Joiner
 from tests.fakes.releases import Signer
@@ -44,7 +43,7 @@ class Agent:
         self.device = device
 
     async def greet(self, version: str = OLD, status: UpdateStatus | None = ABLE) -> Agent:
-        self.connection = await self.device.greet(version=version, updates=status, features=(UPDATES,))
+        self.connection = await self.device.greet(version=version, updates=status)
         return self
 
     async def answer(self, refusal: SwarmletError | None = None) -> UpdateTarget:

@@ -52,11 +52,6 @@ def test_a_view_says_whom_a_workload_reaches_who_reaches_it_and_what_its_nodes_r
             lambda named: named.change("shop-db.0.1", state=AssignmentState.PREPARING),
             "no replica is ready",
         ),
-        (
-            {},
-            lambda named: named.cluster.put_features("b", ()),
-            "the agents on that workload's nodes are too old for service names",
-        ),
         ({}, lambda _: None, "that workload does not listen on $SWARM_PORT"),
         (
             {"kind": Kind.CONTAINER},

@@ -11,8 +11,8 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.nodes import node_view
 from swarmlet.coordinator.views.unused_engines import unused_engine_notes, with_engine_fix
 from swarmlet.errors import SwarmletError
+from swarmlet.model.agent_facts import CLOSED_TO_SERVICE, CLOSED_TO_USER, Agent, apply_engine_facts
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.features import CLOSED_TO_SERVICE, CLOSED_TO_USER, names, with_engine_flags
 from swarmlet.model.workload import Together
 from tests.unit.coordinator.scheduling.test_pending_reasons import CLUSTER, IMAGE, node, profile, workload
 
@@ -28,7 +28,7 @@ def cluster_of(engine: EngineReport, capabilities: tuple[str, ...], *nodes: str)
     ]
     cluster.load(records, [workload("w", **IMAGE)], [])
     for record in records:
-        cluster.put_features(record.node_uid, with_engine_flags(names(), engine))
+        cluster.put_agent(record.node_uid, Agent(apply_engine_facts((), engine)))
     return cluster
 
 

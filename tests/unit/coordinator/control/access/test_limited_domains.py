@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from swarmlet.model import features
 from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.states import AssignmentState
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.control.access.test_scopes import SERVICE, WORD, Lab, lab
 
 HOST = "shop.example.com"
@@ -55,7 +55,7 @@ async def test_her_failed_workload_does_not_come_back_to_a_path_that_a_hidden_on
     async with lab(tmp_path) as room:
         admin, parts = await room.far.token("root2", Granted.ADMIN), room.far.parts
         for node_uid in [*parts.cluster.nodes]:
-            parts.cluster.put_features(node_uid, features.names())
+            parts.cluster.put_agent(node_uid, AGENT)
         await deploy(room, admin, "shop", HERS | {"domains": [{"name": HOST}]})
         await parts.until(lambda: parts.cluster.latest(hers(room).workload_id))
         await parts.observe(

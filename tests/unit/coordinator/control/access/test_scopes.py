@@ -17,11 +17,11 @@ from swarmlet.coordinator.api.routes import ROUTES, Route
 from swarmlet.coordinator.api.topics import TOPICS
 from swarmlet.coordinator.store.commands import Grant, LabelNode
 from swarmlet.coordinator.store.work_commands import PushImage, SetSecret
-from swarmlet.model import features
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import Goal
 from swarmlet.model.volumes import Kept
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_api import WORK
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 
@@ -244,7 +244,7 @@ async def test_lists_counts_reasons_and_decisions_are_of_the_part_alone(tmp_path
 async def test_a_dry_run_exposes_nothing_on_other_nodes(tmp_path) -> None:
     async with lab(tmp_path) as one:
         for uid in one.far.parts.cluster.nodes:
-            one.far.parts.cluster.put_features(uid, features.names())
+            one.far.parts.cluster.put_agent(uid, AGENT)
         workload = WORK | {"name": "web", "mode": "daemon", "port": 8000}
         status, text = await one.say("POST", "/v1/deployments", {"workloads": [workload], "dry_run": True})
         assert (status, '"what":"8000","machine":"lab-pi"' in text) == (200, True), text

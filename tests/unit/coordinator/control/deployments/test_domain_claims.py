@@ -12,13 +12,13 @@ from swarmlet.coordinator.control.deployments.domain_claims import claimed
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SteerWorkload
 from swarmlet.errors import SwarmletError
-from swarmlet.model import features
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.proxy_workload import proxy_deployment
 from swarmlet.model.redeploy_request import as_copy, deployment_of
 from swarmlet.model.rollout import Rollout
 from swarmlet.model.states import AssignmentState
 from tests.fakes.network import service
+from tests.fakes.records import AGENT
 from tests.unit.coordinator.api.test_api import Client, api
 from tests.unit.coordinator.domains.samples import SHOP, with_proxy
 
@@ -118,7 +118,7 @@ async def replica_in(client: Client, state: AssignmentState) -> str:
 
 async def test_a_failed_service_does_not_come_back_to_a_domain_that_another_has_taken(tmp_path) -> None:
     async with api(tmp_path) as client:
-        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         assert await deploy(client, "shop", SHOP) == 200
         shop = await replica_in(client, AssignmentState.FAILED)
         assert await deploy(client, "blog", SHOP) == 200
@@ -129,7 +129,7 @@ async def test_a_failed_service_does_not_come_back_to_a_domain_that_another_has_
 
 async def test_an_update_keeps_the_domain_to_which_it_may_go_back(tmp_path) -> None:
     async with api(tmp_path) as client:
-        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         await deploy(client, "shop", SHOP)
         await replica_in(client, AssignmentState.RUNNING)
         assert await deploy(client, "shop", "new.example.com", "second") == 200
@@ -163,7 +163,7 @@ async def test_neither_scaling_nor_a_restored_copy_makes_a_second_proxy(tmp_path
 async def test_a_new_proxy_stops_the_one_that_failed_before_it(tmp_path) -> None:
     proxy = {"kind": "process", "mode": "service", "command": ["caddy"], "restart": "never", "proxy": {}}
     async with api(tmp_path) as client:
-        client.parts.cluster.put_features(await client.parts.join("pi"), features.names())
+        client.parts.cluster.put_agent(await client.parts.join("pi"), AGENT)
         await client.ask("POST", "/v1/workloads", proxy | {"name": "first"})
         await replica_in(client, AssignmentState.FAILED)
         _, second = await client.ask("POST", "/v1/workloads", proxy | {"name": "second"})

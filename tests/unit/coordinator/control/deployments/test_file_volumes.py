@@ -5,8 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
-from swarmlet.model import features
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.control.deployments.test_deploy import placed, shown
 
@@ -41,7 +40,7 @@ async def test_an_old_agent_gets_a_plain_file_and_a_volume_after_its_update(tmp_
         spec = (await shown(client, "web"))["spec"]
         assert ([file["path"] for file in spec["files"]], spec.get("volumes", [])) == (["users.db"], [])
 
-        client.parts.cluster.put_features(uid, features.names())
+        client.parts.cluster.put_agent(uid, AGENT)
         assert "has written so far are not kept" in (await deployed(client, b"one"))[1]
         assert await deployed(client, b"one") == ("unchanged ", "")
         assert await deployed(client, b"two") == ("update files users.db", "")
@@ -63,7 +62,7 @@ async def test_a_folder_without_a_listing_restarts_nothing_until_it_changes(tmp_
         client.parts.cluster.put_features(uid, tuple({*features.names()} - {features.LISTINGS}))
         assert "gets no later changes" in await deploy(b"one")
         await placed(client, "web", 1)
-        client.parts.cluster.put_features(uid, features.names())
+        client.parts.cluster.put_agent(uid, AGENT)
         assert (await deploy(b"one")).startswith("unchanged web keeps")
         assert [await deploy(b"second"), await deploy(b"second")] == ["update", "unchanged"]
         assert (await shown(client, "web"))["spec"]["volumes"][0]["earlier"]["size"] == len(b"one")

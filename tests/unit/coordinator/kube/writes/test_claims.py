@@ -10,9 +10,8 @@ from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.manifests.kubernetes.convert import convert_all
 from swarmlet.manifests.kubernetes.names import key_of
-from swarmlet.model import features
 from swarmlet.model.volumes import Kept
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.kube.test_deploys import deploy
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, thing, workload
 
@@ -37,7 +36,7 @@ def user(name: str, *mounts: str, kind: str = "Deployment") -> dict[str, Any]:
 async def node_with(kube: Kube, name: str, *volumes: Kept) -> None:
     parts = kube.far.parts
     uid = await parts.join(name, profile=profile(name, engine="docker"), capabilities=("docker",))
-    parts.cluster.put_features(uid, features.names())
+    parts.cluster.put_agent(uid, AGENT)
     if volumes:
         await parts.state_writer.apply(
             volumes_command(parts.cluster.nodes[uid], volumes, parts.clock.wall_ms())

@@ -19,14 +19,13 @@ from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.store import objects, queries
 from swarmlet.manifests.kubernetes.convert import convert_all, deployment
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED, key_of
-from swarmlet.model import features
 from swarmlet.model.membership import Availability
 from swarmlet.model.people import Granted
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec
 from tests.fakes.ports import free_port
-from tests.fakes.records import profile
+from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.api.test_https_port import Outside, outside
 
 TYPES = {dict: "application/strategic-merge-patch+json", list: "application/json-patch+json"}
@@ -284,7 +283,7 @@ def folder() -> list[dict[str, Any]]:
 async def join_engine(kube: Kube, version: str = "0.3.0") -> None:
     given = {"profile": profile("pi", engine="docker"), "capabilities": ("docker",), "version": version}
     node = await kube.far.parts.join("pi", **given)
-    kube.far.parts.cluster.put_features(node, features.names())
+    kube.far.parts.cluster.put_agent(node, AGENT)
 
 
 async def end_pause(kube: Kube, monkeypatch) -> None:
@@ -317,7 +316,7 @@ async def test_new_workloads_start_once_with_all_objects_of_their_folder(
     monkeypatch.setattr(delayed_start, "QUIET_S", 0)
     async with outside(tmp_path) as far:
         kube = Kube(far, await far.token("again", Granted.OPERATOR))
-        far.parts.cluster.put_features(*far.parts.cluster.nodes, features.names())
+        far.parts.cluster.put_agent(*far.parts.cluster.nodes, AGENT)
         async with running(pending_objects.run(far.services)):
             await until(kube.rows)
         check()
@@ -414,7 +413,7 @@ async def test_an_edit_of_a_workload_of_other_origin_changes_only_what_it_names(
         node = await kube.far.parts.join(
             "pi", profile=profile("pi", engine="docker"), capabilities=("docker",)
         )
-        kube.far.parts.cluster.put_features(node, features.names())
+        kube.far.parts.cluster.put_agent(node, AGENT)
         helper = {"kind": "container", "name": "helper", "mode": "service", "image": "busybox"}
         shared = {
             "volumes": [{"name": "data", "path": "/data", "of": "web"}],
@@ -449,7 +448,7 @@ async def test_a_container_that_leaves_a_pod_stops_and_a_suspended_schedule_rest
         node = await kube.far.parts.join(
             "pi", profile=profile("pi", engine="docker"), capabilities=("docker",)
         )
-        kube.far.parts.cluster.put_features(node, features.names())
+        kube.far.parts.cluster.put_agent(node, AGENT)
         pod = workload(pod={"runtimeClassName": None})
         job = {"schedule": "@daily", "jobTemplate": {"spec": workload("nightly")["spec"]}}
         await kube.create(pod, thing("CronJob", "nightly", spec=job))
@@ -552,7 +551,7 @@ async def test_an_eviction_moves_a_replica_unless_its_data_would_stay_behind(
     async with kube_api(tmp_path, planning=True) as kube:
         parts = kube.far.parts
         uid = await parts.join("n1")
-        parts.cluster.put_features(uid, features.names())
+        parts.cluster.put_agent(uid, AGENT)
         await kube.create(
             thing("PersistentVolumeClaim", "data", spec={}), claiming("web") if has_data else workload()
         )

@@ -17,7 +17,6 @@ from swarmlet.coordinator.views.workloads import current_status, update_view, wo
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.features import VOLUMES
 from swarmlet.model.records import VersionRecord
 from swarmlet.model.rollout import Phase, Rollout, waiting_rollout
 from swarmlet.model.spec import Mode, Volume
@@ -26,7 +25,7 @@ from swarmlet.model.update_policy import UpdatePolicy, Window
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 from tests.fakes.judging import planner_view
-from tests.fakes.records import CLUSTER, assignment, node, spec, workload
+from tests.fakes.records import AGENT, CLUSTER, assignment, node, spec, workload
 from tests.unit.model.test_cron import moment
 
 NIGHT = Window("Mon-Fri 02:00-05:00", "Europe/Berlin")
@@ -172,7 +171,7 @@ def test_a_replica_whose_volume_has_seen_the_next_version_keeps_that(
 ) -> None:
     row = cluster.workloads["till"]
     cluster.put_workload(replace(row, spec=replace(row.spec, volumes=volumes)))
-    cluster.put_features("uid-n", (VOLUMES,))
+    cluster.put_agent("uid-n", AGENT)
     cluster.put_assignment(assignment("till", version=2, state=AssignmentState.STOPPED))
     (placed,) = plan(cluster, ["till"], PlanContext(now_ms=SUNDAY_MS)).place
     assert placed.version == version

@@ -1,0 +1,48 @@
+"""Applies the rule for versions (``model/compatibility.py``) to the agents that connect. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarmlet import __version__
+from swarmlet.errors import SwarmletError
+from swarmlet.link.messages import Hello
+from swarmlet.model.agent_facts import FACTS, Agent
+from swarmlet.model.compatibility import (
+    REINSTALL_AGENT,
+    UPDATE_COORDINATOR,
+    UPDATE_NODES,
+    Program,
+    Standing,
+    is_supported,
+    judge_agent,
+    mismatch_error,
+)
+from swarmlet.model.text import printable
+
+#: The most characters that are shown of an agent's version, and of its reason for taking no updates.
+_LONGEST_VERSION: Final = 40
+_LONGEST_STEP: Final = 300
+
+
+def judge_hello(hello: Hello) -> Agent | None:
+    """Return what the coordinator keeps of an agent's hello; ``None`` if it refuses the agent's version."""
+    facts = FACTS.intersection(hello.facts)
+    match judge_agent(Program(hello.version, hello.protocol)):
+        case Standing.CURRENT:
+            return Agent(facts)
+        case Standing.OUTDATED:
+            obstacle = printable(hello.updates.refusal, _LONGEST_STEP) if hello.updates else ""
+            return Agent(facts, obstacle.replace("VERSION", __version__) or UPDATE_NODES)
+        case Standing.REFUSED:
+            return None
+
+
+def refuse_agent(version: str) -> SwarmletError:
+    """Return the error for an agent whose version does not work with this coordinator."""
+    return mismatch_error(
+        address="this address",
+        coordinator=__version__,
+        peer=printable(version, _LONGEST_VERSION),
+        step=UPDATE_COORDINATOR if is_supported(version) else REINSTALL_AGENT,
+    )
