@@ -5,8 +5,7 @@ use std::path::Path;
 use std::{env, fs};
 
 const SOURCE: &str = "socket_helper/main.c";
-const FLAGS: &str =
-    "-static -nostdlib -ffreestanding -fno-pie -fomit-frame-pointer -fno-stack-protector \
+const FLAGS: &str = "-static -nostdlib -ffreestanding -fno-pie -fomit-frame-pointer -fno-stack-protector \
                      -fno-unwind-tables -fno-asynchronous-unwind-tables -s";
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -67,16 +67,13 @@ check_rust() {
   local version minor sysroot name
   version=$(rustc --version 2>/dev/null | cut -d ' ' -f 2) || true
   minor=$(cut -d . -f 2 <<<"$version")
-  if [ -z "$version" ] || ! has cargo || [ "$minor" -lt 85 ]; then
-    missing+=("Rust 1.85 or newer${version:+ with cargo (this is $version)}")
+  if [ -z "$version" ] || ! has cargo || [ "$minor" -lt 100 ]; then
+    missing+=("Rust 1.100 or newer${version:+ with cargo (this is $version)}")
     if [ -n "${SUDO_USER:-}" ]; then steps+=("if $SUDO_USER has Rust, run  make install  without sudo"); fi
     if has rustup; then
       steps+=('rustup update stable && rustup default stable')
-    elif [[ $(apt-cache policy rustc 2>/dev/null) =~ Candidate:\ 1\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -lt 85 ]; then
-      steps+=('install Rust from https://rustup.rs, because the package of this system is too old')
     else
-      packages+=(cargo rustc)
-      [ "${wanted[*]}" = "$native" ] || packages+=(rust-src)
+      steps+=('install Rust from https://rustup.rs')
     fi
     return
   fi

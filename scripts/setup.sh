@@ -15,7 +15,7 @@ fi
 command -v "$python" >/dev/null || fail "no $python was found" "install CPython 3.11 or newer (apt-get install python3 python3-venv)"
 "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
   fail "$("$python" -V) is too old; 3.11 or newer is needed" "install a newer CPython and run: make PYTHON=/path/to/python3.11"
-command -v cargo >/dev/null || fail "no Rust toolchain was found (cargo)" "install Rust 1.85 or newer, then run the same command again"
+command -v cargo >/dev/null || fail "no Rust toolchain was found (cargo)" "install Rust 1.100 or newer, then run the same command again"
 command -v cc >/dev/null || fail "no C compiler was found (cc)" "install one (apt-get install gcc)"
 
 if [ ! -x .venv/bin/python ]; then

@@ -33,7 +33,7 @@ __all__ = [
     "prepare_metadata_for_build_wheel",
 ]
 
-OLDEST_RUST = (1, 85)
+OLDEST_RUST = (1, 100)
 NO_BUILD = (
     "a release has wheels for x86_64, ARM64 and ARMv7; an old pip may not see them: pip install --upgrade pip"
 )
@@ -45,17 +45,17 @@ def missing() -> tuple[str, str] | None:
         if shutil.which(tool) is None:
             return (
                 f"{tool} was not found: a part of it is written in Rust",
-                "install Rust 1.85 or newer (https://rustup.rs)",
+                "install Rust 1.100 or newer (https://rustup.rs)",
             )
     version = subprocess.run(["rustc", "--version"], capture_output=True, text=True, check=False).stdout
     found = re.match(r"rustc (\d+)\.(\d+)", version)
     if found is None:
         return (
             "rustc does not start",
-            "rustc --version says why; install Rust 1.85 or newer (https://rustup.rs)",
+            "rustc --version says why; install Rust 1.100 or newer (https://rustup.rs)",
         )
     if (int(found[1]), int(found[2])) < OLDEST_RUST:
-        return f"Rust {found[1]}.{found[2]} is too old; 1.85 or newer is needed", "rustup update"
+        return f"Rust {found[1]}.{found[2]} is too old; 1.100 or newer is needed", "rustup update"
     if not any(shutil.which(name) for name in (os.environ.get("CC", "cc"), "gcc", "clang")):
         return "no C compiler was found (cc)", "install one (apt-get install gcc libc6-dev)"
     return None

@@ -6,6 +6,7 @@
 #
 #   CARGO_TARGET_DIR   where compiled crates are kept between builds (default: target/wheels)
 #   SOURCE_DATE_EPOCH  the date of every file in the wheel (default: the first one that a zip file can hold)
+#   MATURIN_OPTIONS    more words for `maturin build`
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")") root=$(dirname "$(dirname "$(readlink -f "$0")")")
 platforms=(manylinux_2_28_x86_64 manylinux_2_28_aarch64 manylinux_2_31_armv7l
@@ -30,7 +31,7 @@ describe() {
 # Says what is missing before anything is compiled.
 check_tools() {
   command -v rustc >/dev/null && command -v cargo >/dev/null ||
-    fail 'no Rust toolchain was found (rustc, cargo)' 'install Rust 1.85 or newer, or build in Docker: make wheels'
+    fail 'no Rust toolchain was found (rustc, cargo)' 'install Rust 1.100 or newer, or build in Docker: make wheels'
   python=$(command -v python3) || fail 'no python3 was found' 'install CPython 3.11 or newer, or build in Docker: make wheels'
   "$python" -c 'import maturin' 2>/dev/null && command -v maturin >/dev/null ||
     fail "maturin is not installed for $python" 'python3 -m pip install maturin==1.16.0'
@@ -88,7 +89,7 @@ build() {
   RUSTFLAGS="$flags$(remapped_paths)"
   export RUSTFLAGS
   printf 'wheels: %s%s\n' "$platform" "${std:+, with the standard library}"
-  (cd "$root" && maturin build --quiet --release --locked --target "$rust" --compatibility "${platform%_"${platform#*linux_*_*_}"}" \
+  (cd "$root" && maturin build --quiet --release --locked ${MATURIN_OPTIONS:-} --target "$rust" --compatibility "${platform%_"${platform#*linux_*_*_}"}" \
     --out "$out/$platform" "${std[@]}") >"$out/log" 2>&1 || { cat "$out/log" >&2; exit 1; }
   "$python" "$here/finish.py" "$out/$platform"/*.whl --into "$here" --source "$root" \
     --rust "$(rustc --version | cut -d' ' -f2)" --zig "$("$zig_program" version)"

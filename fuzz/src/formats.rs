@@ -2,13 +2,13 @@
 
 use swarmlet_core::claims::Claims;
 use swarmlet_core::client_hello::{self, Client};
-use swarmlet_core::datagrams::{write, Reader, MOST};
-use swarmlet_core::frame::{encode, Decoder, FrameError, HEADER, MAX_PAYLOAD};
+use swarmlet_core::datagrams::{MOST, Reader, write};
+use swarmlet_core::frame::{Decoder, FrameError, HEADER, MAX_PAYLOAD, encode};
 use swarmlet_core::heartbeat_frames::{Heartbeat, HeartbeatAck, Lease, Reading};
 use swarmlet_core::msgpack::{self, MsgpackError};
 use swarmlet_core::pasted;
 use swarmlet_core::token::{self, Seed, Token};
-use swarmlet_core::x509::{format_uid, parse_role, parse_uid, Certificate};
+use swarmlet_core::x509::{Certificate, format_uid, parse_role, parse_uid};
 
 /// Frames are the same however the bytes are split, each has one encoding, and nothing is held for a promise.
 pub fn frames(data: &[u8]) {
@@ -147,9 +147,10 @@ pub fn certificate(data: &[u8]) {
     let inside = |part: &[u8]| data.windows(part.len()).any(|window| window == part);
     assert!(inside(read.spki) && inside(read.serial));
     assert!(!read.serial.is_empty() && read.serial[0] != 0);
-    assert!(read
-        .uris()
-        .all(|uri| uri.is_ascii() && (uri.is_empty() || inside(uri.as_bytes()))));
+    assert!(
+        read.uris()
+            .all(|uri| uri.is_ascii() && (uri.is_empty() || inside(uri.as_bytes())))
+    );
     assert!(read.ed25519_key().is_none_or(|key| inside(&key)));
     if let Some(role) = read.role() {
         assert!(read.uris().filter_map(parse_role).any(|said| said == role));

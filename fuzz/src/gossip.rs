@@ -3,11 +3,11 @@
 use std::sync::OnceLock;
 
 use swarmlet_core::mesh::packet::{
-    Dropped, MeshSecret, Packets, PeerKeys, HEADER, MAX_PACKET, OVERHEAD,
+    Dropped, HEADER, MAX_PACKET, MeshSecret, OVERHEAD, Packets, PeerKeys,
 };
 use swarmlet_core::mesh::{
-    Accusation, Credential, Message, Record, UserEvent, Verdict, MAX_EVENT, MAX_META, MAX_PAYLOAD,
-    SIGNATURE,
+    Accusation, Credential, MAX_EVENT, MAX_META, MAX_PAYLOAD, Message, Record, SIGNATURE,
+    UserEvent, Verdict,
 };
 
 const NOW: u64 = 1_800_000_000_000;
@@ -89,7 +89,7 @@ pub fn packet(data: &[u8]) {
     assert_eq!(length, OVERHEAD + payload.len());
     let good = out[..length].to_vec();
     let mut bad = good.clone();
-    for change in changes.chunks_exact(3) {
+    for change in changes.as_chunks::<3>().0 {
         let at = usize::from(change[0]) << 8 | usize::from(change[1]);
         bad[at % length] ^= change[2];
     }

@@ -2,8 +2,8 @@
 //! them is reached.
 
 use swarmlet_core::mesh::{
-    Config, Credential, Event, Me, Membership, Message, Now, Peer, Signer, World, CREDENTIAL,
-    MAX_BODY, MAX_PAYLOAD, SIGNATURE,
+    CREDENTIAL, Config, Credential, Event, MAX_BODY, MAX_PAYLOAD, Me, Membership, Message, Now,
+    Peer, SIGNATURE, Signer, World,
 };
 
 const NOW_MS: u64 = 1_800_000_000_000;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple};
+use swarmlet_core::Uid;
 use swarmlet_core::frame::{FrameError, Kind};
 use swarmlet_core::heartbeat_frames::Reading;
-use swarmlet_core::Uid;
 use swarmlet_link::tls::{self, Credentials, TlsError};
 use swarmlet_link::{Carriage, EngineError, Event, ListenerLimits, Outbound, Peer, Relayed};
 

@@ -1,15 +1,15 @@
 //! `Identity`, `IdentityStore` and `SlotFile`.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use swarmlet_host::Slots;
 
-use crate::keys::{host_error, KeyPair};
+use crate::keys::{KeyPair, host_error};
 
 /// A node's key and certificate chain.
 #[pyclass(module = "swarmlet._native", frozen)]

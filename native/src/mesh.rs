@@ -6,14 +6,14 @@ use std::sync::Arc;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList};
+use swarmlet_core::Uid;
 use swarmlet_core::mesh::packet::MeshSecret;
 use swarmlet_core::mesh::{
-    public_of, Authority, Config, Credential, Grant, Keyring, Word, MAX_BODY,
+    Authority, Config, Credential, Grant, Keyring, MAX_BODY, Word, public_of,
 };
-use swarmlet_core::Uid;
 use swarmlet_link::{Gossiper, Place};
 
-use crate::engine::{engine_error, uid, Engine};
+use crate::engine::{Engine, engine_error, uid};
 use crate::error::native;
 use crate::keys::host_error;
 
@@ -22,7 +22,7 @@ const HUB_LIFE_MS: u64 = 100 * 365 * 86_400_000;
 
 fn random<const N: usize>() -> PyResult<[u8; N]> {
     let mut bytes = [0; N];
-    getrandom::getrandom(&mut bytes)
+    getrandom::fill(&mut bytes)
         .map_err(|cause| native("random-unavailable", format!("no random bytes: {cause}")))?;
     Ok(bytes)
 }

@@ -22,7 +22,7 @@ pub struct TokenSeed {
 impl TokenSeed {
     #[staticmethod]
     fn generate() -> PyResult<Self> {
-        Seed::fill(|place| getrandom::getrandom(place))
+        Seed::fill(|place| getrandom::fill(place))
             .map(|inner| Self { inner })
             .map_err(|cause| native("random-unavailable", format!("no random bytes: {cause}")))
     }

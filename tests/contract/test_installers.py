@@ -58,9 +58,10 @@ def test_a_bare_machine_is_told_everything_with_one_command(tmp_path: Path) -> N
     assert make_install(tmp_path) == (
         2,
         (
-            "install: this machine lacks Python 3.11 or newer, Rust 1.85 or newer, a C compiler, openssl\n"
+            "install: this machine lacks Python 3.11 or newer, Rust 1.100 or newer, a C compiler, openssl\n"
             "  nothing was installed\n"
-            "  next: sudo apt-get install python3 python3-venv cargo rustc gcc libc6-dev openssl\n"
+            "  next: sudo apt-get install python3 python3-venv gcc libc6-dev openssl\n"
+            "        install Rust from https://rustup.rs\n"
         ),
     )
     assert not (tmp_path / "prefix").exists()
@@ -69,20 +70,20 @@ def test_a_bare_machine_is_told_everything_with_one_command(tmp_path: Path) -> N
 @pytest.mark.parametrize(
     ("version", "scripts", "words", "lack", "fix"),
     [
-        ("1.63.0", {"apt-cache": "echo Candidate: 1.63.0"}, (), "(this is 1.63.0)", "https://rustup.rs"),
+        ("1.63.0", {}, (), "(this is 1.63.0)", "https://rustup.rs"),
         ("1.80.1", {"rustup": ""}, (), "(this is 1.80.1)", "rustup update stable"),
         (
-            "1.85.0",
+            "1.100.0",
             {"rustup": ""},
             ("arm64",),
             "library for arm64",
             "rustup target add aarch64-unknown-linux-gnu",
         ),
-        ("1.85.0", {}, ("arm64",), "library for arm64", "sudo apt-get install rust-src"),
-        ("1.85.0", {}, ("armv7",), "agent for armv7", "make programs"),
-        ("1.85.0", {}, ("sparc",), "no agent for sparc", "PROCESSORS=arm64"),
-        ("1.85.0", {"own-python": "echo Python 3.9.2; false"}, (), "Python 3.9.2", "make install PYTHON="),
-        ("1.85.0", {"getconf": "false"}, (), "Linux with glibc", "make programs"),
+        ("1.100.0", {}, ("arm64",), "library for arm64", "sudo apt-get install rust-src"),
+        ("1.100.0", {}, ("armv7",), "agent for armv7", "make programs"),
+        ("1.100.0", {}, ("sparc",), "no agent for sparc", "PROCESSORS=arm64"),
+        ("1.100.0", {"own-python": "echo Python 3.9.2; false"}, (), "Python 3.9.2", "make install PYTHON="),
+        ("1.100.0", {"getconf": "false"}, (), "Linux with glibc", "make programs"),
     ],
 )
 def test_what_is_too_old_or_missing_is_named_with_its_fix(
@@ -96,7 +97,7 @@ def test_what_is_too_old_or_missing_is_named_with_its_fix(
 def test_a_one_file_program_is_not_replaced(tmp_path: Path) -> None:
     (tmp_path / "prefix/bin").mkdir(parents=True)
     (tmp_path / "prefix/bin/swarmlet").write_text("\x7fELF")
-    code, said = make_install(tmp_path, **rust(tmp_path, "1.85.0"))
+    code, said = make_install(tmp_path, **rust(tmp_path, "1.100.0"))
     assert (code, "bin/swarmlet is another installation" in said) == (2, True), said
 
 

@@ -63,8 +63,8 @@ def tool(folder: Path, name: str, says: str = "") -> None:
         ({}, "cargo was not found"),
         ({"cargo": ""}, "rustc was not found"),
         ({"cargo": "", "rustc": "nothing of use"}, "rustc does not start"),
-        ({"cargo": "", "rustc": "rustc 1.84.1 (abc)"}, "Rust 1.84 is too old; 1.85 or newer is needed"),
-        ({"cargo": "", "rustc": "rustc 1.85.0 (abc)"}, "no C compiler was found"),
+        ({"cargo": "", "rustc": "rustc 1.84.1 (abc)"}, "Rust 1.84 is too old; 1.100 or newer is needed"),
+        ({"cargo": "", "rustc": "rustc 1.100.0 (abc)"}, "no C compiler was found"),
     ],
 )  # fmt: skip
 def test_a_build_from_source_says_what_is_missing_before_it_tries(
@@ -85,7 +85,7 @@ def test_a_build_from_source_says_what_is_missing_before_it_tries(
 
 
 def test_a_build_from_source_needs_nothing_more_where_all_is_there(tmp_path: Path) -> None:
-    for name, says in {"cargo": "", "rustc": "rustc 1.85.0 (abc)", "cc": ""}.items():
+    for name, says in {"cargo": "", "rustc": "rustc 1.100.0 (abc)", "cc": ""}.items():
         tool(tmp_path, name, says)
     program = "import backend; print(backend.get_requires_for_build_wheel())"
     done = subprocess.run(

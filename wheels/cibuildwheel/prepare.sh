@@ -3,7 +3,7 @@
 # none, and writes cargo's settings: how to link there, and what no library may tell of the machine that built it.
 set -eu
 project=${1:?'prepare.sh PROJECT'}
-rust=1.85.1 rustup=1.29.0
+rust=1.100.1 rustup=1.29.0
 fail() { printf 'wheels: %s\n  next: %s\n' "$1" "$2" >&2; exit 2; }
 
 # The container says which wheel it is for. rustup has no compiler that runs on musl on ARMv7; Alpine has.
@@ -20,7 +20,8 @@ esac
 install_rust() {
   if [ -z "$sum" ]; then
     # And what psutil is built with, which has no ready wheel there and is needed to use this one.
-    apk add --no-cache cargo rust rust-src linux-headers
+    apk add --no-cache linux-headers
+    apk add --no-cache --upgrade --repository https://dl-cdn.alpinelinux.org/alpine/edge/main cargo rust rust-src
     return
   fi
   curl --proto '=https' --tlsv1.2 --fail --silent --show-error --retry 3 --output /tmp/rustup-init \

@@ -10,7 +10,7 @@ runs:
     # Runners have the newest Rust, and each new lint of its clippy would fail the build.
     - name: Install Rust
       shell: bash
-      run: rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt && rustup default 1.95.0
+      run: rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt && rustup default 1.100.1
     # It fetches Helm, Caddy and other Pythons for the tests.
     - name: Install micromamba
       shell: bash

@@ -1,6 +1,6 @@
 //! The frames with a fixed layout: heartbeat, its acknowledgement, lease. Big endian, no optional part.
 
-use crate::bytes::{concat, Reader};
+use crate::bytes::{Reader, concat};
 
 /// Payload bytes of a heartbeat.
 pub const HEARTBEAT_LEN: usize = 52;
@@ -54,7 +54,17 @@ impl Reading {
 
     /// Makes a reading from numbers of any size; each becomes the nearest one that its field can hold.
     pub fn saturating(fields: [i128; Self::FIELDS]) -> Self {
-        let [health, workloads, cpu, temperature, used, total, disk, rx, tx] = fields;
+        let [
+            health,
+            workloads,
+            cpu,
+            temperature,
+            used,
+            total,
+            disk,
+            rx,
+            tx,
+        ] = fields;
         let wide = |value: i128| value.clamp(0, i128::from(u64::MAX)) as u64;
         Self {
             health: health.clamp(0, i128::from(MAX_HEALTH)) as u8,

@@ -18,8 +18,8 @@ use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
-use crate::heartbeat_frames::{Lease, Reading};
 use crate::Uid;
+use crate::heartbeat_frames::{Lease, Reading};
 
 /// Milliseconds of the boot clock.
 pub type Millis = u64;

@@ -6,8 +6,8 @@
 
 use std::fmt;
 
-use crate::bytes::Reader;
 use crate::Failure;
+use crate::bytes::Reader;
 
 /// The deepest nesting of arrays and maps.
 pub const MAX_DEPTH: usize = 16;

@@ -6,7 +6,7 @@
 use zeroize::Zeroizing;
 
 use crate::escapes::undone;
-use crate::token::{Token, TokenError, MAX_TEXT, PREFIX};
+use crate::token::{MAX_TEXT, PREFIX, Token, TokenError};
 
 /// Stands for every character that is neither ASCII nor a blank.
 const OTHER: u8 = b'?';
@@ -61,7 +61,7 @@ fn find_in(mut text: Zeroizing<Vec<u8>>) -> Result<Token, TokenError> {
         match look(&text) {
             Err(TokenError::Prefix) => {}
             Err(TokenError::Several(first, other)) => {
-                return Err(TokenError::Several(first, other))
+                return Err(TokenError::Several(first, other));
             }
             Err(_) => escaped = true,
             found => return found,
@@ -198,10 +198,7 @@ fn plain(written: &[u8], dashes: Dashes) -> Zeroizing<Vec<u8>> {
 
 /// Adds the characters of UTF-16.
 fn put_wide(text: &[u8], unit: fn([u8; 2]) -> u16, dashes: Dashes, out: &mut Vec<u8>) {
-    let units = text
-        .chunks_exact(2)
-        .filter_map(|pair| pair.try_into().ok())
-        .map(unit);
+    let units = text.as_chunks().0.iter().copied().map(unit);
     for one in char::decode_utf16(units) {
         put(one.unwrap_or(char::REPLACEMENT_CHARACTER), dashes, out);
     }

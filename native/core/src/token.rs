@@ -13,7 +13,7 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::bytes::Reader;
 use crate::claims::{BadClaim, Claims, MAX_CLAIMS};
 use crate::crc32::crc32;
-use crate::{base64, signature, Failure};
+use crate::{Failure, base64, signature};
 
 /// The beginning of every token's text, for people and for scanners of leaked secrets.
 pub const PREFIX: &str = "swarm_join_";

@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-pub use crate::role::{format_uid, parse_role, parse_uid, Role};
 use crate::Failure;
+pub use crate::role::{Role, format_uid, parse_role, parse_uid};
 
 /// The most bytes a certificate may have (C9).
 pub const MAX_CERTIFICATE: usize = 8192;
@@ -163,7 +163,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns the URI subject alternative names in their order.
-    pub fn uris(&self) -> impl Iterator<Item = &'a str> {
+    pub fn uris(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let mut names = Der(self.names);
         std::iter::from_fn(move || names.any().ok())
             .filter(|(tag, _)| *tag == GENERAL_NAME_URI)

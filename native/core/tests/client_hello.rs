@@ -1,6 +1,6 @@
 //! Sorts connections by their first bytes.
 
-use swarmlet_core::client_hello::{sort, Client, MOST_BYTES};
+use swarmlet_core::client_hello::{Client, MOST_BYTES, sort};
 
 const OURS: &[u8] = b"swarmlet/1";
 

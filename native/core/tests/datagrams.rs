@@ -2,7 +2,7 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::panic)]
 
 use proptest::prelude::*;
-use swarmlet_core::datagrams::{write, Reader, MOST};
+use swarmlet_core::datagrams::{MOST, Reader, write};
 
 proptest! {
     #[test]

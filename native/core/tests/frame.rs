@@ -11,8 +11,8 @@ mod common;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use swarmlet_core::frame::{encode, Decoder, FrameError, Kind, HEADER, MAX_PAYLOAD};
 use swarmlet_core::Failure;
+use swarmlet_core::frame::{Decoder, FrameError, HEADER, Kind, MAX_PAYLOAD, encode};
 
 type Owned = (u8, u16, Vec<u8>);
 

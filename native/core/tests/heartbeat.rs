@@ -11,7 +11,7 @@ mod common;
 
 use proptest::prelude::*;
 use swarmlet_core::heartbeat_frames::{
-    Heartbeat, HeartbeatAck, Lease, Reading, ACK_LEN, HEARTBEAT_LEN, LEASE_LEN,
+    ACK_LEN, HEARTBEAT_LEN, Heartbeat, HeartbeatAck, LEASE_LEN, Lease, Reading,
 };
 
 fn numbers() -> impl Strategy<Value = [i128; 9]> {

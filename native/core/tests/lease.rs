@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use swarmlet_core::Uid;
 use swarmlet_core::heartbeat_frames::{Lease, Reading};
 use swarmlet_core::lease::{Change, LeaseTable, Transition};
-use swarmlet_core::Uid;
 
 const LEASES: [Lease; 4] = [
     Lease {

@@ -15,12 +15,12 @@ mod mesh_support;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-use mesh_support::keys::{uid_of, Signatures};
+use mesh_support::keys::{Signatures, uid_of};
 use mesh_support::net::addr_of;
-use mesh_support::{message, Random, EPOCH_MS, MS};
-use swarmlet_core::mesh::packet::{MeshSecret, Packets, PeerKeys, MAX_PACKET};
+use mesh_support::{EPOCH_MS, MS, Random, message};
+use swarmlet_core::mesh::packet::{MAX_PACKET, MeshSecret, Packets, PeerKeys};
 use swarmlet_core::mesh::{
-    kind, Config, Event, Me, Membership, Now, Peer, Signer, World, MAX_PAYLOAD, SIGNATURE,
+    Config, Event, MAX_PAYLOAD, Me, Membership, Now, Peer, SIGNATURE, Signer, World, kind,
 };
 
 struct Counting;

@@ -9,11 +9,11 @@
 
 mod mesh_support;
 
-use mesh_support::real::{Alone, Person, NOW_MS};
+use mesh_support::real::{Alone, NOW_MS, Person};
 use mesh_support::said::{accusation, people, record, sent};
-use mesh_support::{message, MS, SECOND};
+use mesh_support::{MS, SECOND, message};
 use swarmlet_core::mesh::{
-    kind, suspicion_us, transmit_limit, Config, Message, State, MIN_ACCUSERS,
+    Config, MIN_ACCUSERS, Message, State, kind, suspicion_us, transmit_limit,
 };
 
 #[test]

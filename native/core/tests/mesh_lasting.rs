@@ -9,11 +9,11 @@
 
 mod mesh_support;
 
-use mesh_support::message;
-use mesh_support::real::{Alone, Person, NOW_MS};
-use mesh_support::said::{people, sent};
 use mesh_support::SECOND;
-use swarmlet_core::mesh::{kind, Config, State, NO_UDP};
+use mesh_support::message;
+use mesh_support::real::{Alone, NOW_MS, Person};
+use mesh_support::said::{people, sent};
+use swarmlet_core::mesh::{Config, NO_UDP, State, kind};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -61,9 +61,11 @@ fn a_credential_with_half_a_life_or_of_other_keys_is_kept() {
         vec![0; 3],
     ];
     for credential in refused {
-        assert!(!alone
-            .membership
-            .recertify(&credential, alone.now, &mut alone.world));
+        assert!(
+            !alone
+                .membership
+                .recertify(&credential, alone.now, &mut alone.world)
+        );
     }
     assert_eq!(alone.membership.view_hash(), before);
 }

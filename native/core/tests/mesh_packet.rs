@@ -11,11 +11,11 @@ mod common;
 
 use proptest::prelude::*;
 use sha2::{Digest, Sha256};
-use swarmlet_core::mesh::packet::{
-    Dropped, MeshSecret, Packets, PeerKeys, Unsent, HEADER, MAX_AGE_MS, MAX_PACKET, OVERHEAD,
-};
-use swarmlet_core::mesh::{Window, MAX_PAYLOAD};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::packet::{
+    Dropped, HEADER, MAX_AGE_MS, MAX_PACKET, MeshSecret, OVERHEAD, Packets, PeerKeys, Unsent,
+};
+use swarmlet_core::mesh::{MAX_PAYLOAD, Window};
 
 const CLUSTER: Uid = [0xc1; 16];
 const NOW: u64 = 1_800_000_000_000;

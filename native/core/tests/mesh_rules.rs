@@ -9,11 +9,11 @@
 
 mod mesh_support;
 
-use mesh_support::message;
-use mesh_support::real::{signed, Alone, Person, NOW_MS};
-use mesh_support::said::{event, people, record, sent, verdict};
 use mesh_support::SECOND;
-use swarmlet_core::mesh::{kind, Config, State, Verdict, Word, MAX_BODY, VERDICT};
+use mesh_support::message;
+use mesh_support::real::{Alone, NOW_MS, Person, signed};
+use mesh_support::said::{event, people, record, sent, verdict};
+use swarmlet_core::mesh::{Config, MAX_BODY, State, VERDICT, Verdict, Word, kind};
 
 #[test]
 fn alive_is_said_only_by_oneself() {

@@ -13,9 +13,9 @@ mod mesh_support;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use mesh_support::real::{Alone, Person, CLUSTER, NOW_MS};
-use mesh_support::{seed, Random, MS, SECOND};
-use swarmlet_core::mesh::packet::{Dropped, MeshSecret, Packets, PeerKeys, MAX_PACKET};
+use mesh_support::real::{Alone, CLUSTER, NOW_MS, Person};
+use mesh_support::{MS, Random, SECOND, seed};
+use swarmlet_core::mesh::packet::{Dropped, MAX_PACKET, MeshSecret, Packets, PeerKeys};
 use swarmlet_core::mesh::{Config, Peer, State};
 
 /// A node as the engine will hold it: membership, packets, signatures.
@@ -264,10 +264,12 @@ fn who_is_left_out_of_the_epoch_hears_and_says_nothing_more() {
     let before = lan.nodes[out].alone.membership.stats().received;
     lan.run(40 * SECOND);
     assert_eq!(lan.nodes[out].alone.membership.stats().received, before);
-    assert!(lan.nodes[out]
-        .dropped
-        .keys()
-        .all(|why| *why == format!("{:?}", Dropped::Epoch)));
+    assert!(
+        lan.nodes[out]
+            .dropped
+            .keys()
+            .all(|why| *why == format!("{:?}", Dropped::Epoch))
+    );
     let uid = lan.nodes[out].person.uid;
     for node in &lan.nodes[..out] {
         assert_ne!(node.alone.membership.state_of(&uid), State::Alive);

@@ -13,8 +13,8 @@ mod mesh_support;
 
 use mesh_support::keys::uid_of;
 use mesh_support::net::{Cut, Net};
-use mesh_support::{seed, Sim, HUB, MS, SECOND};
-use swarmlet_core::mesh::{Config, State, NO_UDP};
+use mesh_support::{HUB, MS, SECOND, Sim, seed};
+use swarmlet_core::mesh::{Config, NO_UDP, State};
 
 fn cluster(seed: u64, nodes: usize, net: Net) -> Sim {
     let mut sim = Sim::new(seed, Config::default(), net);
@@ -50,9 +50,11 @@ fn reach_all(sim: &mut Sim, from: usize, payload: &[u8], limit: u64) -> u64 {
     let took = sim.until(10 * MS, limit, |sim| sim.deaf(payload, from) == 0);
     let took = took.unwrap_or_else(|| panic!("{} never heard it", sim.deaf(payload, from)));
     let nodes = sim.nodes.iter();
-    assert!(nodes
-        .filter_map(|node| node.heard.get(payload))
-        .all(|heard| heard.0 == 1));
+    assert!(
+        nodes
+            .filter_map(|node| node.heard.get(payload))
+            .all(|heard| heard.0 == 1)
+    );
     took
 }
 
@@ -380,9 +382,10 @@ fn who_is_condemned_wrongly_comes_back_and_who_is_revoked_does_not() {
             .filter(|(_, m)| m.state_of(&uid_of(5)) != State::Gone)
             .count()
     };
-    assert!(sim
-        .until(10 * MS, 10 * SECOND, |sim| gone(sim) == 0)
-        .is_some());
+    assert!(
+        sim.until(10 * MS, 10 * SECOND, |sim| gone(sim) == 0)
+            .is_some()
+    );
     // Its old credential does not bring it back, even if other nodes still have that.
     sim.crash(5);
     sim.restart(5);

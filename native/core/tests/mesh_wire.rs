@@ -13,13 +13,13 @@ mod mesh_support;
 use std::collections::BTreeMap;
 
 use mesh_support::message;
-use mesh_support::real::{Alone, Person, NOW_MS};
+use mesh_support::real::{Alone, NOW_MS, Person};
 use proptest::prelude::*;
-use swarmlet_core::mesh::{
-    kind, Accusation, Config, Credential, Keyring, Me, Membership, Message, Now, Record, Signer,
-    UserEvent, Verdict, Word, MAX_BODY, MAX_EVENT, MAX_META, MAX_PAYLOAD, NO_UDP,
-};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::{
+    Accusation, Config, Credential, Keyring, MAX_BODY, MAX_EVENT, MAX_META, MAX_PAYLOAD, Me,
+    Membership, Message, NO_UDP, Now, Record, Signer, UserEvent, Verdict, Word, kind,
+};
 
 type Vectors = BTreeMap<String, Vec<u8>>;
 

@@ -9,8 +9,8 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use swarmlet_core::msgpack::{check, MsgpackError, MAX_DEPTH, MAX_ITEMS};
 use swarmlet_core::Failure;
+use swarmlet_core::msgpack::{MAX_DEPTH, MAX_ITEMS, MsgpackError, check};
 
 #[derive(Clone, Debug)]
 enum Value {
@@ -51,7 +51,9 @@ fn write(value: &Value, wide: u8, out: &mut Vec<u8>) {
         Value::Int(number @ -32..=127) => out.push(*number as u8),
         Value::Int(number) => tagged(0xd3, &number.to_be_bytes(), out),
         Value::Uint(number) => tagged(0xcf, &number.to_be_bytes(), out),
-        Value::Float(number) if wide % 2 == 0 => tagged(0xca, &(*number as f32).to_be_bytes(), out),
+        Value::Float(number) if wide.is_multiple_of(2) => {
+            tagged(0xca, &(*number as f32).to_be_bytes(), out)
+        }
         Value::Float(number) => tagged(0xcb, &number.to_be_bytes(), out),
         Value::Text(text) => {
             count(

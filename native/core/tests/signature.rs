@@ -14,7 +14,7 @@ use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use proptest::prelude::*;
 use sha2::{Digest, Sha512};
-use swarmlet_core::signature::{verify, verify_batch, Signed};
+use swarmlet_core::signature::{Signed, verify, verify_batch};
 
 #[test]
 fn t2_every_vector_gets_its_verdicts() {

@@ -11,9 +11,9 @@ mod common;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use swarmlet_core::claims::Claims;
-use swarmlet_core::token::{self, Seed, Token, TokenError, MAX_TEXT, PREFIX};
 use swarmlet_core::Failure;
+use swarmlet_core::claims::Claims;
+use swarmlet_core::token::{self, MAX_TEXT, PREFIX, Seed, Token, TokenError};
 
 fn seed(bytes: [u8; 32]) -> Seed {
     Seed::fill(|place| {
@@ -429,7 +429,9 @@ fn resummed(text: &str, change: impl Fn(&mut Vec<u8>)) -> String {
         .collect();
     let mut body: Vec<u8> = bits
         .as_bytes()
-        .chunks_exact(8)
+        .as_chunks::<8>()
+        .0
+        .iter()
         .map(|b| u8::from_str_radix(std::str::from_utf8(b).unwrap(), 2).unwrap())
         .collect();
     change(&mut body);
@@ -474,9 +476,11 @@ fn t11_debug_shows_no_secret() {
         TokenError::Seed,
         TokenError::Claims("uses"),
     ];
-    assert!(failures
-        .iter()
-        .all(|failure| !failure.to_string().contains("swarm_join_AQ")));
+    assert!(
+        failures
+            .iter()
+            .all(|failure| !failure.to_string().contains("swarm_join_AQ"))
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ mod common;
 
 use proptest::prelude::*;
 use swarmlet_core::x509::{
-    format_uid, parse_role, parse_uid, Certificate, CertificateError, Role, MAX_CERTIFICATE,
+    Certificate, CertificateError, MAX_CERTIFICATE, Role, format_uid, parse_role, parse_uid,
 };
 
 const NAMES: [&str; 5] = ["root", "node", "coordinator", "two-roles", "other-uri"];

@@ -19,9 +19,9 @@ use std::sync::{Mutex, PoisonError};
 
 pub(crate) use layout::Layout;
 pub(crate) use limits::{Limits, Resource};
+pub(crate) use unit::{GUARD, MOST_PATH, take_back};
 #[cfg(test)]
-pub(crate) use unit::{home, is_ours as is_own_process, Home, Seen};
-pub(crate) use unit::{take_back, GUARD, MOST_PATH};
+pub(crate) use unit::{Home, Seen, home, is_ours as is_own_process};
 
 use crate::sys;
 use limits::RESOURCES;

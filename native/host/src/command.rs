@@ -21,7 +21,7 @@ pub(crate) fn candidates(
             return Err(HostError::new(
                 Kind::CommandNotFound,
                 "no command was given",
-            ))
+            ));
         }
     };
     if command.as_os_str().as_bytes().contains(&b'/') {

@@ -42,7 +42,7 @@ pub(crate) fn overwrite_whole(path: &Path, content: &[&[u8]], full: io::Error) -
 /// Writes `content` to `path` unless a file exists there; returns false when one does.
 pub(crate) fn create_once(path: &Path, content: &[&[u8]]) -> io::Result<bool> {
     let mut tag = [0_u8; 8];
-    getrandom::getrandom(&mut tag).map_err(io::Error::from)?;
+    getrandom::fill(&mut tag).map_err(io::Error::from)?;
     let temporary = beside(path, &format!(".{:016x}.new", u64::from_be_bytes(tag)));
     let linked = write_new(&temporary, content).and_then(|()| fs::hard_link(&temporary, path));
     let _ = fs::remove_file(&temporary);

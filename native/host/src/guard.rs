@@ -23,14 +23,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cgroup::Layout;
-use crate::error::{describe, HostError, Kind};
+use crate::error::{HostError, Kind, describe};
 use crate::mark;
 use crate::process;
 use crate::registry;
 use crate::sys::{self, Wait};
 use crate::time;
 
-pub(crate) use page::{Page, Record, RECORD_BYTES};
+pub(crate) use page::{Page, RECORD_BYTES, Record};
 pub(crate) use watch::end;
 
 /// Time limit for the guard of an earlier agent to write its record.

@@ -38,7 +38,7 @@ impl KeyPair {
     /// Makes a new key pair from the system's random source.
     pub fn generate() -> Result<Self, HostError> {
         let mut seed = Box::new(Zeroizing::new([0_u8; 32]));
-        getrandom::getrandom(seed.as_mut_slice()).map_err(|cause| {
+        getrandom::fill(seed.as_mut_slice()).map_err(|cause| {
             HostError::new(Kind::RandomUnavailable, format!("no random bytes: {cause}"))
         })?;
         Ok(Self::new(seed))

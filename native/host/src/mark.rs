@@ -43,7 +43,7 @@ fn count(more: u32) -> (u32, u32) {
     let here = std::process::id();
     if count.0 != here {
         let mut random = [0; 4];
-        let _ = getrandom::getrandom(&mut random);
+        let _ = getrandom::fill(&mut random);
         *count = (here, u32::from_ne_bytes(random) % STARTS, 0);
     }
     let given = count.2;

@@ -9,7 +9,7 @@ use std::path::Path;
 use swarmlet_core::mesh::packet::MeshSecret;
 use swarmlet_core::{hpke, kept};
 
-use crate::error::{describe, HostError, Kind};
+use crate::error::{HostError, Kind, describe};
 use crate::keys;
 use crate::secret::scrubbed;
 use crate::sys;
@@ -57,7 +57,7 @@ impl SealingKey {
     /// Encrypts data that this node keeps for itself; decrypting needs the same `about`.
     pub fn seal(&self, about: &[u8], content: &[u8]) -> Result<Vec<u8>, HostError> {
         let mut nonce = [0; 12];
-        getrandom::getrandom(&mut nonce)
+        getrandom::fill(&mut nonce)
             .map_err(|cause| HostError::new(Kind::RandomUnavailable, cause.to_string()))?;
         scrubbed(|| kept::seal(&self.secret, nonce, about, content))
             .ok_or_else(|| HostError::new(Kind::SecretClosed, "it is too long"))

@@ -276,7 +276,7 @@ impl Slots {
         for path in self.paths() {
             match fs::rename(&path, kept(&path)) {
                 Err(cause) if cause.kind() != ErrorKind::NotFound => {
-                    return Err(self.unwritable(&path, &cause))
+                    return Err(self.unwritable(&path, &cause));
                 }
                 _ => {}
             }
@@ -352,7 +352,7 @@ pub(crate) fn read(path: &Path, magic: &[u8; 8]) -> io::Result<Reading> {
         Ok(file) => file,
         Err(cause) if cause.kind() == ErrorKind::NotFound => return Ok(Reading::Missing),
         Err(cause) if cause.raw_os_error() == Some(libc::ELOOP) => {
-            return Ok(Reading::Damaged { private: true })
+            return Ok(Reading::Damaged { private: true });
         }
         Err(cause) => return Err(cause),
     };

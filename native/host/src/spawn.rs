@@ -12,7 +12,7 @@ use crate::cgroup::{self, Entrances, Group, Layout, Limits, Resource};
 use crate::child::{Failed, Plan, Step};
 use crate::command;
 use crate::engines;
-use crate::error::{describe, HostError, Kind};
+use crate::error::{HostError, Kind, describe};
 use crate::landlock::{self, Access};
 use crate::mark::Mark;
 use crate::network::Network;

@@ -123,10 +123,10 @@ pub(crate) fn start(plan: Plan) -> Result<i32, Failed> {
 
 /// Reaps and removes the remains of a workload: at once if possible, else in a thread.
 pub(crate) fn tidy(mut remains: Remains) {
-    if !remains.tidy() {
-        if let Ok(starter) = starter() {
-            let _ = starter.inbox.send(Job::Tidy(remains));
-        }
+    if !remains.tidy()
+        && let Ok(starter) = starter()
+    {
+        let _ = starter.inbox.send(Job::Tidy(remains));
     }
 }
 

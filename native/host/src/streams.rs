@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use crate::error::HostError;
-use crate::spawn::{at, own_user, user, Request};
+use crate::spawn::{Request, at, own_user, user};
 use crate::sys;
 
 /// The standard input, output and error of a command.

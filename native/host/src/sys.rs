@@ -19,10 +19,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_ports};
-pub use datagrams::{receive_datagrams, send_datagrams, Datagram, BATCH};
+pub use datagrams::{BATCH, Datagram, receive_datagrams, send_datagrams};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
-pub use replies::{receive_from, reply, Sender};
-pub use tcp::{delivery, Delivery};
+pub use replies::{Sender, receive_from, reply};
+pub use tcp::{Delivery, delivery};
 
 /// Numbers of a child's own descriptors start here, so that none is in the way of 0, 1 and 2.
 const HIGH_DESCRIPTOR: libc::c_int = 10;

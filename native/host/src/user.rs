@@ -7,7 +7,7 @@
 use std::fs;
 use std::io;
 
-use crate::error::{describe, HostError, Kind};
+use crate::error::{HostError, Kind, describe};
 use crate::sys;
 
 /// More capabilities than any kernel has; the first unknown one ends the loop.

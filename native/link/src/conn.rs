@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use mio::net::TcpStream;
 use rustls::Connection;
+use swarmlet_core::Uid;
 use swarmlet_core::frame::{self, Decoder, Kind};
 use swarmlet_core::lease::Millis;
-use swarmlet_core::Uid;
 
 use crate::ending::{Ending, FirstBytes};
 use crate::event::Event;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use mio::net::{UdpSocket, UnixStream};
 use mio::{Events, Interest, Poll, Registry, Token};
 use swarmlet_core::datagrams::{self, Reader};
-use swarmlet_host::sys::{receive_from, reply, Sender};
+use swarmlet_host::sys::{Sender, receive_from, reply};
 
 /// The longest silence after which a client is forgotten: its next datagram makes it a new one.
 const IDLE: Duration = Duration::from_secs(180);

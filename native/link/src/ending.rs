@@ -6,7 +6,7 @@ use std::io;
 use rustls::AlertDescription;
 use swarmlet_core::lease::Millis;
 
-use crate::verify::{refusal, Refusal};
+use crate::verify::{Refusal, refusal};
 
 /// The reason why a connection ended: a stable word and a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rustix::event::{eventfd, EventfdFlags};
+use rustix::event::{EventfdFlags, eventfd};
+use swarmlet_core::Uid;
 use swarmlet_core::frame::Kind;
 use swarmlet_core::lease::Millis;
-use swarmlet_core::Uid;
 
 use crate::limits::WAITING_SOCKETS;
 

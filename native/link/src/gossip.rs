@@ -10,14 +10,14 @@ use std::io;
 use std::net::SocketAddr;
 
 use mio::net::UdpSocket;
-use swarmlet_core::mesh::packet::{MeshSecret, Packets, MAX_PACKET};
-use swarmlet_core::mesh::{
-    Config, Grant, Keyring, Me, Membership, Now, Peer, Reach, View, Word, World, NO_UDP, VERDICT,
-};
 use swarmlet_core::Uid;
-use swarmlet_host::sys::{receive_datagrams, send_datagrams, Datagram, BATCH};
+use swarmlet_core::mesh::packet::{MAX_PACKET, MeshSecret, Packets};
+use swarmlet_core::mesh::{
+    Config, Grant, Keyring, Me, Membership, NO_UDP, Now, Peer, Reach, VERDICT, View, Word, World,
+};
+use swarmlet_host::sys::{BATCH, Datagram, receive_datagrams, send_datagrams};
 
-use self::call::{state_word, why_word, Call, Outside};
+use self::call::{Call, Outside, state_word, why_word};
 use crate::clock::boot_us;
 use crate::event::{Event, EventQueue};
 use crate::stats::Stats;

@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasher, RandomState};
 
+use swarmlet_core::Uid;
 use swarmlet_core::heartbeat_frames::Lease;
 use swarmlet_core::keeper::{LeaseKeeper, Standing};
 use swarmlet_core::lease::Millis;
-use swarmlet_core::Uid;
 
 /// An action that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,13 +9,13 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use mio::Waker;
+use swarmlet_core::Uid;
 use swarmlet_core::heartbeat_frames::Lease;
 use swarmlet_core::lease::Millis;
 use swarmlet_core::mesh::{Grant, Word};
-use swarmlet_core::Uid;
 
 use crate::gossip::{Gossip, MemberView};
-use crate::limits::{COMMANDS, COMMAND_WAIT_MS};
+use crate::limits::{COMMAND_WAIT_MS, COMMANDS};
 use crate::listener::Listener;
 use crate::tls::{ClientTls, ServerTls};
 

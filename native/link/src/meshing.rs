@@ -2,14 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::mpsc::{sync_channel, RecvTimeoutError};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
 use mio::net::UdpSocket;
-use swarmlet_core::mesh::{Grant, Word};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::{Grant, Word};
 
 use crate::ending::describe;
-use crate::engine::{parse, Engine, EngineError, GRACE};
+use crate::engine::{Engine, EngineError, GRACE, parse};
 use crate::gossip::{Gossip, Gossiper, MemberView};
 use crate::mailbox::{Command, GossipCommand, PostError};
 

@@ -4,20 +4,20 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::AlertDescription;
-use swarmlet_core::frame::{Kind, HEADER};
+use swarmlet_core::frame::{HEADER, Kind};
 use swarmlet_core::heartbeat_frames::Lease;
 use swarmlet_core::keeper::Standing;
 
 use crate::conn::whole_frames;
-use crate::ending::{handshake_failed, seconds, session_failed, FirstBytes};
+use crate::ending::{FirstBytes, handshake_failed, seconds, session_failed};
 use crate::event::{Event, EventQueue};
 use crate::keepers::{Due, Keepers};
 use crate::limits::WRITE_BATCH;
-use crate::listener::{group, Entry, Places};
-use crate::outbox::{Lane, Outbox, Push, BULK_WATER, HIGH_WATER};
+use crate::listener::{Entry, Places, group};
+use crate::outbox::{BULK_WATER, HIGH_WATER, Lane, Outbox, Push};
 use crate::timers::Timers;
-use crate::tls::{parse_cluster, TlsError};
-use crate::verify::{fingerprint, Refusal};
+use crate::tls::{TlsError, parse_cluster};
+use crate::verify::{Refusal, fingerprint};
 
 const UID: [u8; 16] = [7; 16];
 
@@ -210,9 +210,11 @@ fn a_newer_connection_goes_on_with_the_lease_and_an_older_one_cannot_end_it() {
         None,
         "it was held all the time"
     );
-    assert!(!due(&mut keepers, 2600)
-        .iter()
-        .any(|one| matches!(one, Due::Lapsed { .. })));
+    assert!(
+        !due(&mut keepers, 2600)
+            .iter()
+            .any(|one| matches!(one, Due::Lapsed { .. }))
+    );
 }
 
 #[test]

@@ -15,11 +15,11 @@ use rustls::pki_types::{
 use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
-use swarmlet_core::x509::{Certificate, Role};
 use swarmlet_core::Uid;
+use swarmlet_core::x509::{Certificate, Role};
 use zeroize::Zeroizing;
 
-use crate::verify::{ClusterId, NodeVerifier, Pin, PinVerifier, SharedDeny, ALGORITHMS};
+use crate::verify::{ALGORITHMS, ClusterId, NodeVerifier, Pin, PinVerifier, SharedDeny};
 
 /// The application protocol both sides must name.
 pub const ALPN: &[u8] = b"swarmlet/1";
@@ -268,7 +268,7 @@ struct Ed25519Only;
 
 impl SecureRandom for Ed25519Only {
     fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
-        getrandom::getrandom(bytes).map_err(|_| GetRandomFailed)
+        getrandom::fill(bytes).map_err(|_| GetRandomFailed)
     }
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, RwLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{verify_tls13_signature, WebPkiSupportedAlgorithms};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{
     CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
 };
@@ -17,9 +17,9 @@ use rustls::{
     SignatureScheme,
 };
 use sha2::{Digest, Sha256};
-use swarmlet_core::deny::DenySet;
-use swarmlet_core::x509::{Certificate, Role, MAX_CERTIFICATE};
 use swarmlet_core::Uid;
+use swarmlet_core::deny::DenySet;
+use swarmlet_core::x509::{Certificate, MAX_CERTIFICATE, Role};
 use webpki::{EndEntityCert, KeyUsage};
 
 /// SHA-256 of a root's SubjectPublicKeyInfo.

@@ -52,7 +52,7 @@ impl Sparing {
         match message.msg_type {
             MessageType::MsgHeartbeat => {
                 self.beats += 1;
-                self.beats % BEATS != 0
+                !self.beats.is_multiple_of(BEATS)
             }
             MessageType::MsgAppend if !message.entries.is_empty() => {
                 let bytes: usize = message.entries.iter().map(|one| one.data.len()).sum();

@@ -187,19 +187,23 @@ fn one_coordinator_becomes_three_members_while_it_works() {
         for id in [2, 3] {
             world.start(id);
             let standbys: Vec<u64> = (2..=id).collect();
-            assert!(world
-                .machine(1)
-                .member()
-                .unwrap()
-                .change(0, &[1], &standbys, b"stand by"));
+            assert!(
+                world
+                    .machine(1)
+                    .member()
+                    .unwrap()
+                    .change(0, &[1], &standbys, b"stand by")
+            );
             (0..30).for_each(|_| assert!(world.do_one(100) < 500));
         }
         world.run(3_000);
-        assert!(world
-            .machine(1)
-            .member()
-            .unwrap()
-            .change(0, &[1, 2, 3], &[], b"vote"));
+        assert!(
+            world
+                .machine(1)
+                .member()
+                .unwrap()
+                .change(0, &[1, 2, 3], &[], b"vote")
+        );
         (0..30).for_each(|_| assert!(world.do_one(100) < 500));
         world.run(500);
         assert_eq!(world.machine(2).member().unwrap().members().voters.len(), 3);

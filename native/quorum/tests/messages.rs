@@ -1,7 +1,7 @@
 //! Tests the encoding of messages, whose bytes come from other members.
 
 use swarmlet_core::mesh::Rng;
-use swarmlet_quorum::{decode, encode, Entry, Members, Message, MessageType};
+use swarmlet_quorum::{Entry, Members, Message, MessageType, decode, encode};
 
 fn message() -> Message {
     let entry = |index| Entry {

@@ -6,7 +6,7 @@
 )]
 
 use swarmlet_core::mesh::Rng;
-use swarmlet_quorum::{decode, encode, HardState, Member, Members, Message, Place, Start};
+use swarmlet_quorum::{HardState, Member, Members, Message, Place, Start, decode, encode};
 
 const BEFORE: Place = Place { term: 1, index: 7 };
 

@@ -1,6 +1,6 @@
 //! The log's file: its content after a cut, and the detection of damage.
 
-use swarmlet_quorum::record::{add, begin, read, Found};
+use swarmlet_quorum::record::{Found, add, begin, read};
 use swarmlet_quorum::{Entry, HardState, Place, Write};
 
 fn entry(term: u64, index: u64) -> Entry {

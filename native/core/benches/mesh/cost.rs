@@ -2,17 +2,17 @@
 
 use bytes::BufMut;
 use foca::{Codec, Header, Member, Message, Notification, Runtime, Timer};
-use swarmlet_core::mesh::packet::{MeshSecret, Packets, PeerKeys, MAX_PACKET};
+use swarmlet_core::mesh::packet::{MAX_PACKET, MeshSecret, Packets, PeerKeys};
 use swarmlet_core::mesh::{
-    kind, Config, Event, Keyring, Me, Membership, Now, Peer, Signer, World, SIGNATURE,
+    Config, Event, Keyring, Me, Membership, Now, Peer, SIGNATURE, Signer, World, kind,
 };
 
 use crate::codec::Plain;
 use crate::figure;
-use crate::mesh_support::keys::{uid_of, Signatures};
+use crate::mesh_support::keys::{Signatures, uid_of};
 use crate::mesh_support::net::addr_of;
-use crate::mesh_support::{message, EPOCH_MS, MS};
-use crate::peer::{make, Events, Id, Node};
+use crate::mesh_support::{EPOCH_MS, MS, message};
+use crate::peer::{Events, Id, Node, make};
 use crate::sealing::Sealing;
 
 /// Packets measured at a time, and statements in each.

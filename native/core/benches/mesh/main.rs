@@ -20,7 +20,7 @@ mod sockets;
 mod mesh_support;
 
 use mesh_support::net::Net;
-use mesh_support::{seed, Sim, MS, SECOND};
+use mesh_support::{MS, SECOND, Sim, seed};
 use peer::FocaSim;
 use swarmlet_core::mesh::Config;
 
@@ -166,7 +166,9 @@ fn worst(
 /// Counts alarms while the upper half of 60 nodes pauses. Alarms about the lower half are false; those about a paused
 /// node are true while the pause lasts.
 fn pauses(first: u64) {
-    println!("\nalarms while members 30 to 59 of 60 pause, 200 s, 5 runs: about who never paused, about who did");
+    println!(
+        "\nalarms while members 30 to 59 of 60 pause, 200 s, 5 runs: about who never paused, about who did"
+    );
     let (mut false_mine, mut false_theirs) = (0, 0);
     for (least, most, at_once, loss) in [
         (500 * MS, 8500 * MS, 4, 10),

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use foca::{BroadcastHandler, Config, Foca, Identity, Invalidates, Member};
 use foca::{Notification, Runtime, Timer};
-use rand::rngs::SmallRng;
 use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 use crate::codec::{Broken, Plain};
 use crate::mesh_support::net::Net;
-use crate::mesh_support::{Random, MS};
+use crate::mesh_support::{MS, Random};
 
 /// A node, and the number of its current process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Encrypts foca's packets with the cipher of our packets, so that both can be measured whole.
 
 use foca::{Notification, Runtime, Timer};
-use ring::aead::{Aad, LessSafeKey, Nonce, UnboundKey, CHACHA20_POLY1305};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 
 use crate::peer::Id;
 

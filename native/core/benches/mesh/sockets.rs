@@ -7,15 +7,15 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use foca::{Notification, Runtime, Timer};
-use rustix::time::{clock_gettime, ClockId};
-use swarmlet_core::mesh::packet::{MeshSecret, Packets, PeerKeys, MAX_PACKET};
-use swarmlet_core::mesh::{kind, Config, Credential, Grant, Keyring};
+use rustix::time::{ClockId, clock_gettime};
+use swarmlet_core::mesh::packet::{MAX_PACKET, MeshSecret, Packets, PeerKeys};
+use swarmlet_core::mesh::{Config, Credential, Grant, Keyring, kind};
 use swarmlet_link::{Engine, Gossiper, Place};
 
-use crate::cost::{cpu_ns, foca_crowd, foca_packets, in_turn, PACKETS, STATEMENTS};
+use crate::cost::{PACKETS, STATEMENTS, cpu_ns, foca_crowd, foca_packets, in_turn};
 use crate::figure;
 use crate::mesh_support::message;
-use crate::mesh_support::real::{coordinator, signed, Person, CLUSTER, NOW_MS};
+use crate::mesh_support::real::{CLUSTER, NOW_MS, Person, coordinator, signed};
 use crate::peer::Id;
 use crate::sealing::Sealing;
 

@@ -2,7 +2,7 @@
 
 use super::health::transmit_limit;
 use super::member::{Member, View};
-use super::membership::{Membership, ME};
+use super::membership::{ME, Membership};
 use super::packet::PeerKeys;
 use super::{State, Stats};
 use crate::Uid;

@@ -4,11 +4,11 @@
 use super::health::MS;
 use super::log::fingerprint;
 use super::member::Member;
-use super::membership::{Membership, ME};
+use super::membership::{ME, Membership};
 use super::queue::Item;
-use super::statement::{kind, split, Credential, Record, SignedCredential, UserEvent};
+use super::statement::{Credential, Record, SignedCredential, UserEvent, kind, split};
 use super::table::Slot;
-use super::wire::{first, Message};
+use super::wire::{Message, first};
 use super::{Event, Signer, State, Why, World};
 
 /// Time between statements of one originator, and how many may follow at once.

@@ -6,10 +6,10 @@
 
 use super::cipher::{self, NONCE, TAG};
 use super::session::Secret;
-use super::signing::{public_of, sign_once, Keyring};
-use super::statement::{kind, Credential, CREDENTIAL};
-use crate::bytes::Reader;
+use super::signing::{Keyring, public_of, sign_once};
+use super::statement::{CREDENTIAL, Credential, kind};
 use crate::Uid;
+use crate::bytes::Reader;
 
 const SIGNING: &[u8] = b"swarmlet/mesh/root/v1 signing\0";
 const EXCHANGE: &[u8] = b"swarmlet/mesh/root/v1 exchange\0";

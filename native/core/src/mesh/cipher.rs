@@ -1,6 +1,6 @@
 //! ChaCha20-Poly1305 (RFC 8439), by `ring`: TLS needs that library already, and no other one here is faster.
 
-use ring::aead::{Aad, LessSafeKey, Nonce, UnboundKey, CHACHA20_POLY1305};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 
 use super::session::Secret;
 

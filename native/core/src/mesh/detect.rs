@@ -1,8 +1,8 @@
 //! Detects failures: probes members, directly and through helpers, and accuses those that do not answer.
 
 use super::config::MAX_HELPERS;
-use super::health::{smooth_rtt, MS};
-use super::membership::{Membership, Timers, ME};
+use super::health::{MS, smooth_rtt};
+use super::membership::{ME, Membership, Timers};
 use super::rng::Rng;
 use super::statement::kind;
 use super::table::Slot;
@@ -90,7 +90,7 @@ impl Membership {
 
     /// Returns when the next work is due.
     pub(super) fn deadline(&mut self) -> u64 {
-        let judge = self.deadlines.peek().map_or(u64::MAX, |first| first.0 .0);
+        let judge = self.deadlines.peek().map_or(u64::MAX, |first| first.0.0);
         let relay = self.relays.iter().map(|relay| relay.next).min();
         let probe = self.probe.as_ref().map_or(self.timers.probe, |p| p.next);
         let Timers {
@@ -403,11 +403,11 @@ impl Membership {
         );
         if !self.talks() {
             self.knock(world);
-        } else if self.table.lost() > 0 {
-            if let Some(slot) = self.table.draw_lost(&mut self.rng) {
-                let nonce = self.rng.next() as u32;
-                self.ping(slot, nonce, world);
-            }
+        } else if self.table.lost() > 0
+            && let Some(slot) = self.table.draw_lost(&mut self.rng)
+        {
+            let nonce = self.rng.next() as u32;
+            self.ping(slot, nonce, world);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Keeps a process a member for longer than its first credential, and than an outage of its UDP.
 
 use super::health::MS;
-use super::membership::{Membership, ME};
+use super::membership::{ME, Membership};
 use super::queue::Item;
 use super::statement::SignedCredential;
 use super::wire::Message;

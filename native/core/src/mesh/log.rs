@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::statement::{split, UserEvent};
+use super::statement::{UserEvent, split};
 use crate::Uid;
 
 /// The most events that are kept.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::buf::Buf;
 use super::health::Limit;
-use super::statement::{split, Record, SignedCredential, ACCUSATION, MAX_RECORD, NO_UDP, VERDICT};
+use super::statement::{ACCUSATION, MAX_RECORD, NO_UDP, Record, SignedCredential, VERDICT, split};
 use super::{Peer, State, Why};
 use crate::Uid;
 

@@ -9,7 +9,7 @@ use super::log::Log;
 use super::member::Member;
 use super::queue::{Item, Queue};
 use super::rng::Rng;
-use super::statement::{Record, SignedCredential, UserEvent, Word, MAX_EVENT, MAX_META};
+use super::statement::{MAX_EVENT, MAX_META, Record, SignedCredential, UserEvent, Word};
 use super::sync::Sync;
 use super::table::{Slot, Table};
 use super::wire::{Message, Payload};

@@ -43,13 +43,13 @@ pub use membership::{Me, Membership};
 pub use reach::Reach;
 pub use replay::Window;
 pub use rng::Rng;
-pub use signing::{public_of, Keyring};
+pub use signing::{Keyring, public_of};
 pub use statement::{
-    kind, Accusation, Credential, Record, UserEvent, Verdict, Word, ACCUSATION, CREDENTIAL,
-    MAX_EVENT, MAX_META, MAX_RECORD, NO_UDP, SIGNATURE, VERDICT,
+    ACCUSATION, Accusation, CREDENTIAL, Credential, MAX_EVENT, MAX_META, MAX_RECORD, NO_UDP,
+    Record, SIGNATURE, UserEvent, VERDICT, Verdict, Word, kind,
 };
 pub use sync::MAX_BODY;
-pub use wire::{Message, MAX_PAYLOAD};
+pub use wire::{MAX_PAYLOAD, Message};
 
 use crate::Uid;
 

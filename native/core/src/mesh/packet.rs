@@ -10,8 +10,8 @@ use std::collections::hash_map::{Entry, HashMap};
 use super::cipher::TAG;
 use super::draw::Seeded;
 use super::session::{End, Scope, ScopedKey, Secret, Session};
-use crate::bytes::Reader;
 use crate::Uid;
+use crate::bytes::Reader;
 
 pub use super::session::Secret as MeshSecret;
 

@@ -3,11 +3,11 @@
 use ed25519_dalek::{Signer as _, SigningKey};
 use sha2::{Digest, Sha256};
 
+use super::Signer;
 use super::session::Secret;
 use super::statement::SIGNATURE;
-use super::Signer;
-use crate::signature;
 use crate::Uid;
+use crate::signature;
 
 /// Separates statements of the mesh from everything else that the key signs.
 const DOMAIN: &[u8] = b"swarmlet/mesh/statement/v1\0";
@@ -112,10 +112,10 @@ impl Keyring {
             return true;
         }
         let holds = signature::verify(key, &self.message, signature);
-        if let [first, second] = places {
-            if holds {
-                (*second, *first) = (*first, *short);
-            }
+        if let [first, second] = places
+            && holds
+        {
+            (*second, *first) = (*first, *short);
         }
         holds
     }

@@ -1,11 +1,11 @@
 //! Spreads news: on every probe and its answer, in rounds while there is any, and at once when it is new.
 
 use super::health::MS;
-use super::membership::{Membership, ME};
+use super::membership::{ME, Membership};
 use super::queue::{Item, Written};
-use super::statement::{kind, SignedCredential};
+use super::statement::{SignedCredential, kind};
 use super::table::Slot;
-use super::wire::{put, Message, Payload};
+use super::wire::{Message, Payload, put};
 use super::{Peer, State, World};
 
 impl Membership {

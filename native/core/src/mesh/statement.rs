@@ -6,10 +6,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use super::buf::Buf;
 use super::World;
-use crate::bytes::Reader;
+use super::buf::Buf;
 use crate::Uid;
+use crate::bytes::Reader;
 
 /// Bytes of an Ed25519 signature.
 pub const SIGNATURE: usize = 64;

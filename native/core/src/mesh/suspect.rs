@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::health::{suspicion_us, MS};
+use super::health::{MS, suspicion_us};
 use super::member::Suspicion;
 use super::membership::Membership;
 use super::queue::Item;
-use super::statement::{kind, Accusation, ACCUSATION};
+use super::statement::{ACCUSATION, Accusation, kind};
 use super::table::Slot;
 use super::wire::Message;
 use super::{Event, State, Why, World};

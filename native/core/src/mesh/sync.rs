@@ -11,12 +11,12 @@ use super::draw::Seeded;
 use super::health::MS;
 use super::member::Member;
 use super::membership::Membership;
-use super::statement::{kind, SignedCredential, Verdict, VERDICT};
-use super::table::{Slot, BUCKETS};
-use super::wire::{append, Message};
+use super::statement::{SignedCredential, VERDICT, Verdict, kind};
+use super::table::{BUCKETS, Slot};
+use super::wire::{Message, append};
 use super::{Event, Now, State, World};
-use crate::bytes::Reader;
 use crate::Uid;
+use crate::bytes::Reader;
 
 /// The most bytes of a body (G6).
 pub const MAX_BODY: usize = 256 * 1024;

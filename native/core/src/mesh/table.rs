@@ -3,10 +3,10 @@
 
 use std::collections::HashMap;
 
+use super::State;
 use super::draw::{Drawn, Seeded};
 use super::member::{Member, Place};
 use super::rng::Rng;
-use super::State;
 use crate::Uid;
 
 /// The number of parts into which the facts are divided for comparison.

@@ -1,10 +1,10 @@
 //! Handles statements about another member: accusations of members, and the coordinator's verdicts.
 
-use super::apply::{holds, Outcome, ACCUSATION_MS, STATEMENTS};
+use super::apply::{ACCUSATION_MS, Outcome, STATEMENTS, holds};
 use super::member::Member;
-use super::membership::{Membership, ME};
+use super::membership::{ME, Membership};
 use super::queue::Item;
-use super::statement::{kind, Accusation, Record, Verdict, Word, VERDICT};
+use super::statement::{Accusation, Record, VERDICT, Verdict, Word, kind};
 use super::table::Slot;
 use super::wire::append;
 use super::{Event, Now, Signer, State, Why, World};

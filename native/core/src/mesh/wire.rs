@@ -1,9 +1,9 @@
 //! Encodes and reads the messages in a packet or a body: kind, length, bytes; unknown kinds are skipped.
 
 use super::buf::Buf;
-use super::statement::{kind, Accusation, Credential, Record, UserEvent, Verdict, CREDENTIAL};
-use crate::bytes::Reader;
+use super::statement::{Accusation, CREDENTIAL, Credential, Record, UserEvent, Verdict, kind};
 use crate::Uid;
+use crate::bytes::Reader;
 
 /// The most bytes of messages in a packet: a packet of 1,200 without header, time and tag.
 pub const MAX_PAYLOAD: usize = super::packet::MAX_PACKET - super::packet::OVERHEAD;

@@ -42,7 +42,7 @@ impl Halves {
             (before, last) = (last, before.modulo(last)?);
             is_negative = !is_negative;
         }
-        if last.factor % 2 == 0 {
+        if last.factor.is_multiple_of(2) {
             // Neighbouring factors share no divisor, so the one before is odd, and stays odd.
             last = before.shortened(last)?;
             is_negative = !is_negative;

@@ -16,7 +16,7 @@ pub fn vectors(file: &str) -> BTreeMap<String, Vec<u8>> {
 }
 
 pub fn unhex(hex: &str) -> Vec<u8> {
-    assert!(hex.len() % 2 == 0, "odd number of hex digits");
+    assert!(hex.len().is_multiple_of(2), "odd number of hex digits");
     (0..hex.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())

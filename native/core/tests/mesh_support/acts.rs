@@ -1,9 +1,9 @@
 //! Actions of the coordinator and of a malicious member in a simulated cluster.
 
-use swarmlet_core::mesh::{kind, Accusation, Peer, State, Verdict, Why, Word};
+use swarmlet_core::mesh::{Accusation, Peer, State, Verdict, Why, Word, kind};
 
 use super::keys::uid_of;
-use super::{message, net, Sim, EPOCH_MS, HUB, SECOND};
+use super::{EPOCH_MS, HUB, SECOND, Sim, message, net};
 
 impl Sim {
     /// The coordinator declares every node down whose lease lapsed.

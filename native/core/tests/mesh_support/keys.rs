@@ -1,8 +1,8 @@
 //! Fake signatures for simulations with thousands of statements a second: a hash that, by agreement, only the owner
 //! computes.
 
-use swarmlet_core::mesh::{kind, Credential, Signer, CREDENTIAL, SIGNATURE};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::{CREDENTIAL, Credential, SIGNATURE, Signer, kind};
 
 /// Returns the identifier of a simulated node: spread like a random one, and readable back.
 pub fn uid_of(node: usize) -> Uid {

@@ -1,10 +1,10 @@
 //! Inspects a simulated cluster from outside.
 
-use swarmlet_core::mesh::{Membership, State};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::{Membership, State};
 
-use super::keys::uid_of;
 use super::Sim;
+use super::keys::uid_of;
 
 impl Sim {
     /// Counts pairs of live nodes of which the first does not see the second alive. A suspected node counts as alive.

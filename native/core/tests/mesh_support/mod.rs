@@ -10,10 +10,10 @@ pub mod said;
 
 use std::collections::{BTreeMap, BinaryHeap};
 
-use keys::{uid_of, Signatures};
+use keys::{Signatures, uid_of};
 use net::Net;
 use swarmlet_core::mesh::packet::OVERHEAD;
-use swarmlet_core::mesh::{Config, Event, Me, Membership, Now, Peer, World, SIGNATURE};
+use swarmlet_core::mesh::{Config, Event, Me, Membership, Now, Peer, SIGNATURE, World};
 
 pub const MS: u64 = 1000;
 pub const SECOND: u64 = 1_000_000;

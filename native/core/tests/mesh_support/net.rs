@@ -50,7 +50,7 @@ impl Net {
     pub fn is_cut(&self, from: usize, to: usize, now: u64) -> bool {
         self.cuts.iter().any(|cut| {
             let during = (cut.from..cut.until).contains(&now);
-            let there = cut.flaps == 0 || (now - cut.from.min(now)) / cut.flaps % 2 == 0;
+            let there = cut.flaps == 0 || ((now - cut.from.min(now)) / cut.flaps).is_multiple_of(2);
             let apart = (from < cut.below) != (to < cut.below);
             during && there && apart && !(cut.one_way && to < cut.below)
         })

@@ -1,12 +1,12 @@
 //! One membership with real signatures, and a record of all its calls.
 
 use ed25519_dalek::{Signer as _, SigningKey};
+use swarmlet_core::Uid;
 use swarmlet_core::mesh::packet::MeshSecret;
 use swarmlet_core::mesh::{
-    kind, Config, Credential, Event, Keyring, Me, Membership, Now, Peer, Record, Signer, World,
-    SIGNATURE,
+    Config, Credential, Event, Keyring, Me, Membership, Now, Peer, Record, SIGNATURE, Signer,
+    World, kind,
 };
-use swarmlet_core::Uid;
 
 pub const CLUSTER: Uid = [0xc1; 16];
 pub const NOW_MS: u64 = 1_800_000_000_000;

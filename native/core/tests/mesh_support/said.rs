@@ -1,9 +1,9 @@
 //! Makes messages from other members, and describes sent messages in words.
 
-use swarmlet_core::mesh::{kind, Accusation, Message, UserEvent, Verdict, Word};
+use swarmlet_core::mesh::{Accusation, Message, UserEvent, Verdict, Word, kind};
 
 use super::message;
-use super::real::{coordinator, signed, Alone, Person, NOW_MS};
+use super::real::{Alone, NOW_MS, Person, coordinator, signed};
 
 pub fn people(range: std::ops::RangeInclusive<u8>) -> Vec<Person> {
     range.map(Person::new).collect()

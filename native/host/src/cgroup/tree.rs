@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::limits::{put, Resource};
+use super::limits::{Resource, put};
 use super::unit::take_back;
 use crate::sys;
 

@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::limits::{put, RESOURCES};
+use super::limits::{RESOURCES, put};
 use super::tree::members;
 use crate::procs::{self, Stat, Text};
 use crate::sys;

@@ -8,7 +8,7 @@ use super::page::Page;
 use crate::mark::Mark;
 use crate::procs::{self, Stat};
 use crate::sys;
-use crate::time::{self, boot_ms, Alarm, Heard};
+use crate::time::{self, Alarm, Heard, boot_ms};
 
 /// Milliseconds between two checks while the lease is over: the agent may have been stopped during a start.
 const AGAIN_MS: u64 = 2_000;

@@ -4,16 +4,16 @@
 use std::fs::File;
 use std::io::{self, Read, Write as _};
 use std::os::fd::{AsRawFd, RawFd};
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use swarmlet_quorum::{Committed, Member, Role, Write};
 
+use super::Status;
 use super::post::{self, Post};
 use super::told::Told;
 use super::veil::Veil;
-use super::Status;
 use crate::error::{HostError, Kind};
 use crate::sys;
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use swarmlet_core::crc32;
-use swarmlet_quorum::{record, HardState, Place};
+use swarmlet_quorum::{HardState, Place, record};
 
 use super::segments::{self, Segments};
 use crate::error::{HostError, Kind};

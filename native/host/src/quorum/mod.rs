@@ -257,7 +257,7 @@ fn facts(files: &Segments, syncs: u64) -> Files {
 
 fn random() -> Result<u64, HostError> {
     let mut bytes = [0; 8];
-    getrandom::getrandom(&mut bytes)
+    getrandom::fill(&mut bytes)
         .map_err(|cause| HostError::new(Kind::RandomUnavailable, cause.to_string()))?;
     Ok(u64::from_be_bytes(bytes))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use swarmlet_core::crc32;
-use swarmlet_quorum::{decode, encode, Message, MessageType};
+use swarmlet_quorum::{Message, MessageType, decode, encode};
 
 /// The most messages that wait for the owner. Any may be lost: members send important ones again.
 const MOST: usize = 4096;

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use swarmlet_quorum::{record, HardState, Place, Write};
+use swarmlet_quorum::{HardState, Place, Write, record};
 
 use crate::error::{HostError, Kind};
 use crate::files::{replace, sync_directory};

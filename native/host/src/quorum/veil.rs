@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use swarmlet_core::kept;
 use swarmlet_core::mesh::packet::MeshSecret as Secret;
-use swarmlet_quorum::{hidden, Entry, Message};
+use swarmlet_quorum::{Entry, Message, hidden};
 
 /// Separates this use of the secret from every other.
 const ABOUT: &[u8] = b"swarmlet/votes/v1\0";
@@ -32,7 +32,7 @@ impl Veil {
             for entry in &mut message.entries {
                 change(entry, |about, text| {
                     let mut nonce = [0; 12];
-                    getrandom::getrandom(&mut nonce).ok()?;
+                    getrandom::fill(&mut nonce).ok()?;
                     kept::seal(secret, nonce, about, text)
                 })?;
             }

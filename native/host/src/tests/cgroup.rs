@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Scratch;
-use crate::cgroup::{is_ours, sweep, Group, Layout, Limits, Resource};
+use crate::cgroup::{Group, Layout, Limits, Resource, is_ours, sweep};
 
 const LIMITS: Limits = Limits {
     memory_bytes: Some(64 << 20),
@@ -54,9 +54,11 @@ fn a_group_of_the_second_version_gets_every_limit() {
     assert_eq!(scratch.read("own/swarmlet-x/cpu.max"), "50000 100000");
     assert_eq!(scratch.read("own/swarmlet-x/pids.max"), "32");
     // In a plain file, the end of the longer write remains after the shorter one.
-    assert!(scratch
-        .read("own/cgroup.subtree_control")
-        .starts_with("+pids"));
+    assert!(
+        scratch
+            .read("own/cgroup.subtree_control")
+            .starts_with("+pids")
+    );
     let entrances = group.entrances().unwrap();
     assert!(entrances.home.is_some() && entrances.others.is_empty());
 }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 
-use crate::sys::{receive_datagrams, send_datagrams, Datagram, BATCH};
+use crate::sys::{BATCH, Datagram, receive_datagrams, send_datagrams};
 
 fn datagram(length: usize, peer: SocketAddr) -> Datagram<40> {
     Datagram {

@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use crate::mark::{next_start, node, parse, Mark, Starts};
+use crate::mark::{Mark, Starts, next_start, node, parse};
 
 #[test]
 fn a_mark_is_read_back_from_limits_of_32_bits() {
@@ -29,11 +29,13 @@ fn the_starts_of_two_agents_are_told_apart_also_where_numbers_begin_again() {
         }
         assert!(!open.contain(after(1 << 29)));
     }
-    assert!(!Starts {
-        first: next_start(),
-        end: Some(next_start())
-    }
-    .contain(next_start()));
+    assert!(
+        !Starts {
+            first: next_start(),
+            end: Some(next_start())
+        }
+        .contain(next_start())
+    );
 }
 
 #[test]

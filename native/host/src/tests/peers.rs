@@ -1,4 +1,4 @@
-use crate::peers::{owners, Owner};
+use crate::peers::{Owner, owners};
 
 const TABLE: &str = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 100 1 0000 100 0 0 10 0

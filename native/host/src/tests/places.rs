@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::places::{steps, Kept};
+use crate::places::{Kept, steps};
 
 fn kept(paths: &[(&str, bool)]) -> Vec<Kept> {
     let kept = paths.iter().map(|(path, is_writable)| Kept {

@@ -1,4 +1,4 @@
-use crate::procs::{all, parse_processor_s, Stat};
+use crate::procs::{Stat, all, parse_processor_s};
 
 #[test]
 fn a_line_of_stat_is_read_whatever_the_command_is_called() {

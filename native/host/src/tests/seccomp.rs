@@ -2,7 +2,7 @@
 
 use libc::sock_filter;
 
-use crate::seccomp::{program, Architecture, UnixSockets, AARCH64, ARM, DENIED, HERE, X86, X86_64};
+use crate::seccomp::{AARCH64, ARM, Architecture, DENIED, HERE, UnixSockets, X86, X86_64, program};
 
 const ALLOW: u32 = libc::SECCOMP_RET_ALLOW;
 const REFUSE: u32 = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;

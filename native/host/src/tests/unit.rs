@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::Scratch;
-use crate::cgroup::{home, is_own_process, take_back, Home, Layout, Seen, GUARD};
+use crate::cgroup::{GUARD, Home, Layout, Seen, home, is_own_process, take_back};
 
 const ROOT: &str = "/sys/fs/cgroup";
 const UNIT: &str = "/sys/fs/cgroup/system.slice/swarmlet.service";

@@ -8,8 +8,8 @@ use mio::Waker;
 use rustix::io::Errno;
 use swarmlet_core::frame::{Frame, Kind};
 
-use super::stream::{Input, Signal, Stream};
 use super::Key;
+use super::stream::{Input, Signal, Stream};
 
 /// A message for a carrying thread.
 #[derive(Debug)]

@@ -10,11 +10,11 @@ use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
-use swarmlet_core::frame::{Kind, HEADER};
+use swarmlet_core::frame::{HEADER, Kind};
 
+use super::Carriage;
 use super::credit::Grants;
 use super::stream::{Channel, Input, Stream, Totals, Turn, Wait};
-use super::Carriage;
 use crate::socket_end::{end_output, reset_on_close};
 
 /// Bytes of one frame, which with its header fills one TLS record. Control messages pass between two frames.

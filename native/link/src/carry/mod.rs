@@ -34,7 +34,7 @@ use load::Load;
 pub use permit::{Permit, Permits};
 pub use pool::Pool;
 pub(crate) use pool::{Caller, Idle};
-pub(crate) use porter::{Porter, FIRST_TOKEN};
+pub(crate) use porter::{FIRST_TOKEN, Porter};
 use relay::{Leg, Side};
 use reuse::{CallerEnd, ReplicaEnd};
 use stream::{Channel, Input, Stream};

@@ -66,7 +66,8 @@ impl Permit {
         ledger.open.insert(number, now);
         drop(ledger);
         // In this order a revocation either stops the connection or finds it.
-        Some(Admission { issuer, number }).filter(|_| self.holds(now))
+        let admission = Admission { issuer, number };
+        self.holds(now).then_some(admission)
     }
 }
 

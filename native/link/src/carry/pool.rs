@@ -5,8 +5,8 @@ use std::fmt;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::stream::Input;
 use super::Key;
+use super::stream::Input;
 use crate::shared::Shared;
 
 /// The most streams that wait for one target. They count as open connections on every machine of their way.

@@ -8,11 +8,11 @@ use mio::event::Event as Readiness;
 use mio::{Registry, Token};
 use rustix::io::Errno;
 
+use super::Key;
 use super::inbox::{Inbox, Word};
 use super::load::READ_BYTES;
 use super::stream::{Stream, Totals, Turn, Wait};
 use super::window::SPARE;
-use super::Key;
 use crate::event::Event;
 use crate::shared::Shared;
 

@@ -10,11 +10,11 @@ use std::time::Instant;
 use rustix::io::Errno;
 use swarmlet_core::frame::Kind;
 
+use super::Key;
 use super::credit::Grants;
 use super::load::CHUNK;
 use super::permit::Permit;
 use super::stream::{Channel, Input, Signal, Stream, Totals, Turn, Wait};
-use super::Key;
 
 /// The most frames of one turn.
 const TURN_FRAMES: usize = 32;

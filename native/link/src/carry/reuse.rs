@@ -106,10 +106,10 @@ impl Stream for CallerEnd {
             }
             (Input::Signal(Signal::Accepted), CallerPhase::Asking(..)) => {
                 let asking = std::mem::replace(&mut self.phase, CallerPhase::Busy);
-                if let CallerPhase::Asking(caller, _) = asking {
-                    if let Some(socket) = caller.keep() {
-                        self.load.attach(Arc::new(socket.into()), false);
-                    }
+                if let CallerPhase::Asking(caller, _) = asking
+                    && let Some(socket) = caller.keep()
+                {
+                    self.load.attach(Arc::new(socket.into()), false);
                 }
             }
             (input, _) => {

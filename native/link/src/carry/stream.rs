@@ -9,9 +9,9 @@ use mio::{Registry, Token};
 use rustix::io::Errno;
 use swarmlet_core::frame::Kind;
 
+use super::Key;
 use super::inbox::Inbox;
 use super::pool::Caller;
-use super::Key;
 use crate::outbox::Outbox;
 use crate::shared::Shared;
 

@@ -26,10 +26,10 @@ impl Driver {
 
     pub(super) fn set_tls(&mut self, id: u32, tls: &ServerTls) {
         // `ServerTls::new` has checked the certificates. If a configuration fails all the same, the old one stays.
-        if let Ok(config) = tls.config(&self.shared.deny) {
-            if let Some(listener) = self.listeners.iter_mut().find(|one| one.id == id) {
-                listener.config = config;
-            }
+        if let Ok(config) = tls.config(&self.shared.deny)
+            && let Some(listener) = self.listeners.iter_mut().find(|one| one.id == id)
+        {
+            listener.config = config;
         }
     }
 

@@ -1,8 +1,8 @@
 //! Runs the mesh in the engine's thread: its socket, its commands and its timer.
 
 use mio::Interest;
-use swarmlet_core::lease::Millis;
 use swarmlet_core::Uid;
+use swarmlet_core::lease::Millis;
 
 use super::{Driver, GOSSIP};
 use crate::limits::OVERDUE_MS;

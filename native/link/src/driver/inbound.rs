@@ -10,7 +10,7 @@ use swarmlet_core::x509::{Certificate, Role};
 use super::Driver;
 use crate::clock::wall_ms;
 use crate::conn::{Conn, Phase, Side};
-use crate::ending::{handshake_failed, session_failed, Ending};
+use crate::ending::{Ending, handshake_failed, session_failed};
 use crate::event::{Event, Peer};
 use crate::limits::{READ_TURNS, UNPROVEN_PAYLOAD};
 use crate::tls::{ALPN, EXPORTER_LABEL};

@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
+use swarmlet_core::Uid;
 use swarmlet_core::frame::Kind;
 use swarmlet_core::heartbeat_frames::{Heartbeat, HeartbeatAck, Lease};
 use swarmlet_core::keeper::Standing;
 use swarmlet_core::lease::Transition;
-use swarmlet_core::Uid;
 
 use super::{Driver, MOST_BEHIND};
 use crate::clock::boot_us;
@@ -14,7 +14,7 @@ use crate::conn::{Conn, Phase};
 use crate::ending::Ending;
 use crate::event::{Event, EventQueue};
 use crate::keepers::Due;
-use crate::limits::{idle_ms, keepalive_ms, KEEPALIVE_MS};
+use crate::limits::{KEEPALIVE_MS, idle_ms, keepalive_ms};
 use crate::tenancy;
 
 /// The newest lease state and health of nodes, while the event queue has no room. A newer event replaces the outdated

@@ -18,11 +18,11 @@ use mio::event::Event as Readiness;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use std::os::fd::AsRawFd;
-use swarmlet_core::lease::Millis;
 use swarmlet_core::Uid;
+use swarmlet_core::lease::Millis;
 
-use crate::carry::{Porter, FIRST_TOKEN};
-use crate::clock::{boot_ms, Alarm};
+use crate::carry::{FIRST_TOKEN, Porter};
+use crate::clock::{Alarm, boot_ms};
 use crate::conn::Conn;
 use crate::ending::Ending;
 use crate::event::Event;

@@ -10,7 +10,7 @@ use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 
 use super::Driver;
 use crate::conn::{Conn, Flushed, Phase, Side};
-use crate::ending::{seconds, Ending};
+use crate::ending::{Ending, seconds};
 use crate::event::Event;
 use crate::limits::{CLOSE_FLUSH_MS, LINGER_MS, READ_TURNS, REVOKED_FLUSH_MS, UNSENT_BYTES};
 use crate::mailbox::Dial;

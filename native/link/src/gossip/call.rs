@@ -1,9 +1,9 @@
 //! Collects the requests of the membership during one call, and translates its reports into stable words.
 
-use swarmlet_core::mesh::{
-    Event as Said, Keyring, Peer, Signer, State, Why, Word, World, SIGNATURE,
-};
 use swarmlet_core::Uid;
+use swarmlet_core::mesh::{
+    Event as Said, Keyring, Peer, SIGNATURE, Signer, State, Why, Word, World,
+};
 
 use crate::event::Event;
 

@@ -14,7 +14,7 @@ use mio::net::TcpStream;
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
-use rustix::net::{acceptfrom_with, AddressFamily, SocketAddrAny, SocketFlags};
+use rustix::net::{AddressFamily, SocketAddrAny, SocketFlags, acceptfrom_with};
 
 use crate::carry::{Idle, Pool};
 use crate::socket_end::{dial, disconnect};

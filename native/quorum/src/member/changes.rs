@@ -3,8 +3,8 @@
 //! A member needs the earlier voters for an election until it knows that the end of the change is committed. If the
 //! only earlier voter fails before another member knows that, nobody can lead.
 
-use raft::eraftpb::ConfChangeV2;
 use raft::StateRole;
+use raft::eraftpb::ConfChangeV2;
 
 use super::Member;
 

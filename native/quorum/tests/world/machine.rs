@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use swarmlet_quorum::{
-    record, Entry, HardState, Member, Members, Message, Place, Role, Snapshot, Start, Write,
+    Entry, HardState, Member, Members, Message, Place, Role, Snapshot, Start, Write, record,
 };
 
 /// The properties of a machine.

@@ -160,7 +160,7 @@ impl World {
             }
             sent.into_iter().for_each(|one| self.post(one));
         }
-        if self.now % 50 == 0 {
+        if self.now.is_multiple_of(50) {
             self.shorten();
         }
     }

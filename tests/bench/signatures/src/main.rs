@@ -11,7 +11,7 @@ type Verify = fn(&[u8], &[u8], &[u8]) -> bool;
 const CRATES: &[(&str, Verify)] = &[
     ("swarmlet", swarmlet_core::signature::verify),
     ("aws-lc-rs", |key, message, signature| {
-        use aws_lc_rs::signature::{UnparsedPublicKey, ED25519};
+        use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
         let key = UnparsedPublicKey::new(&ED25519, key);
         key.verify(message, signature).is_ok()
     }),
