@@ -384,7 +384,7 @@ _Fields = TypeVar("_Fields", bound=WorkloadFields)
 
 def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     """Return the part of a specification that a node needs; the dispatcher adds a digest that came later."""
-    spec = without_start_details(_beside_service(spec, spec.one_off) if spec.one_off else spec)
+    spec = _without_start_details(_beside_service(spec, spec.one_off) if spec.one_off else spec)
     trimmed = msgspec.structs.replace(
         with_digests(spec, spec.pulled, own=not spec.pulled.since_ms) if spec.pulled else spec,
         pull=UNSET,
@@ -412,8 +412,8 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
     return spec if trimmed == spec else trimmed  # thousands are equal, and share one value
 
 
-def without_start_details(spec: _Fields) -> _Fields:
-    """Return a workload without the fields that nodes get in an assignment, and that 0.3.0 does not know."""
+def _without_start_details(spec: WorkloadSpec) -> WorkloadSpec:
+    """Return a workload without the fields that nodes get in an assignment."""
     replace = msgspec.structs.replace
     if spec.container and spec.container.file_capabilities:
         spec = replace(spec, container=replace(spec.container, file_capabilities=False))

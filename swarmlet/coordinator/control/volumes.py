@@ -16,6 +16,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
+from swarmlet.coordinator.state.volume_owners import find_owner
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -152,7 +153,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         for volume in spec.volumes:
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
-    app, service = _names_in_application(cluster, kept.workload)
+    owner = find_owner(cluster, kept.workload, kept.name)
+    app, service = (owner.app, owner.own_name) if owner and owner.app else ("", "")
     backup_node = backup_node_state(cluster, kept)
     is_removed = backup_node in PAST
     backup_name = backup_name_of(app) if app else kept.workload
@@ -178,13 +180,6 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         next_step=error_of(cluster, Loss(node.node_uid, kept)).next if kept.lost else "",
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
-
-
-def _names_in_application(cluster: ClusterState, name: str) -> tuple[str, str]:
-    """Return the application of the last workload with a name and volumes, and its name there, if any."""
-    rows = (cluster.workloads[workload_id] for workload_id in cluster.names.named(name))
-    last = max((row for row in rows if row.spec.keeps_volumes), key=lambda row: row.created_ms, default=None)
-    return (last.spec.app, last.spec.own_name) if last is not None and last.spec.app else ("", "")
 
 
 # ---- volumes that are left behind

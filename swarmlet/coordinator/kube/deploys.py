@@ -29,12 +29,11 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import invalid_request, usage_error
 from swarmlet.manifests.kubernetes.convert import Converted, Options
-from swarmlet.manifests.kubernetes.deployed import renewed_by_deploy
 from swarmlet.manifests.kubernetes.names import Key, app_of, key_of, workload_name
 from swarmlet.manifests.kubernetes.object_reader import Topic
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
 from swarmlet.manifests.kubernetes.tables import KINDS
-from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.deployment_view import ChangeView, DeploymentView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
 from swarmlet.model.workload import ends_by_itself
 
@@ -145,7 +144,7 @@ class _Deployment:
         }
         changed = [key for key in (*manifests, *removed) if key.namespace == self._namespace]
         if changed:
-            await self._link(changed, after, view)
+            await self._link(changed, after)
         return view
 
     def _removed(self, manifests: Mapping[Key, Object]) -> list[Key]:
@@ -174,11 +173,9 @@ class _Deployment:
             values={},  # the command has set secrets of the cluster instead
         )
 
-    async def _link(self, changed: list[Key], after: Mapping[Key, Record], view: DeploymentView) -> None:
+    async def _link(self, changed: list[Key], after: Mapping[Key, Record]) -> None:
         """Link the objects of the files to their workloads; other workloads follow them in a moment."""
-        taken = [item.workload_id for item in view.items if self._is_of_files(item)]
-        options = await options_for(self._staging, self._namespace, after.values(), taken)
-        options = options._replace(renewed=renewed_by_deploy(changed))
+        options = await options_for(self._staging, self._namespace)
         results = await asyncio.to_thread(self._converted, changed, after, options)
         for key, result in results.items():
             record = after[key]
@@ -201,9 +198,6 @@ class _Deployment:
         """Return whether an object waits, or has workloads that a change of other objects updates."""
         rows = [row for row in self._rows if row.workload_id in record.fingerprints]
         return not any(ends_by_itself(row.spec) for row in rows) and bool(rows or record.waits)
-
-    def _is_of_files(self, item: ChangeView) -> bool:
-        return item.change is not Change.GONE or item.workload_id in self._request.stop
 
     def _converted(
         self, changed: list[Key], after: Mapping[Key, Record], options: Options

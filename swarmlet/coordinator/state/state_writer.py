@@ -12,13 +12,14 @@ import asyncio
 import logging
 import os
 from collections.abc import Callable, Coroutine
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, SetDashboardDomain, UpdateNode
+from swarmlet.coordinator.store.formats import BASE_FORMAT, find_format
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
@@ -29,6 +30,16 @@ logger = logging.getLogger("swarmlet.coordinator.ledger")
 Listener = Callable[[AnyCommand, Result], None]
 
 
+class Formats(Protocol):
+    """The formats of the other coordinators."""
+
+    def is_mixed(self) -> bool:
+        """Return whether another coordinator has another version than this one, or may have."""
+
+    async def require_format(self, needed: int) -> None:
+        """Raise an error unless every coordinator reads the commands of a format."""
+
+
 class StateWriter:
     """Applies every change of the cluster state in this process.
 
@@ -37,6 +48,7 @@ class StateWriter:
         cluster: The cluster state in memory.
         tasks: The group that owns running tasks; it must outlive every caller.
         tries: Counts repeated events instead of recording each one.
+        group: The other coordinators, if there are any.
     """
 
     def __init__(
@@ -45,7 +57,9 @@ class StateWriter:
         cluster: ClusterState,
         tasks: asyncio.TaskGroup,
         tries: RepeatCounter | None = None,
+        group: Formats | None = None,
     ) -> None:
+        self._group = group
         self._store = store
         self._cluster = cluster
         self._tasks = tasks
@@ -82,7 +96,9 @@ class StateWriter:
 
         Raises:
             SwarmletError: Any error of :meth:`~swarmlet.coordinator.store.sqlite.Store.apply`.
+                ``SWL-736``: another coordinator would misread the command; ``SWL-726``: one that is away may.
         """
+        await self._refuse_newer(command)
         to_record = self.tries.sift(command)
         if to_record is None:
             return Result()
@@ -91,6 +107,15 @@ class StateWriter:
         except BaseException:
             self.tries.failed(to_record)
             raise
+
+    async def _refuse_newer(self, command: AnyCommand) -> None:
+        """Refuse a command that needs a later format than another coordinator has."""
+        if (
+            self._group is not None
+            and self._group.is_mixed()
+            and (needed := find_format(command)) > BASE_FORMAT
+        ):
+            await self._group.require_format(needed)
 
     async def _apply(self, command: AnyCommand) -> Result:
         try:
@@ -102,7 +127,7 @@ class StateWriter:
             raise error(Code.INTERNAL, detail=f"{type(command).__name__}: {type(bug).__name__}") from bug
 
     def _with_key(self, command: AnyCommand) -> AnyCommand:
-        """Give a key to an update that changes a field of a profile which older coordinators drop."""
+        """Give a key to an update that changes a field of a profile which counts only with one."""
         if not isinstance(command, UpdateNode) or (node := self._cluster.nodes.get(command.node_uid)) is None:
             return command
         is_same = all(getattr(node.profile, name) == getattr(command.profile, name) for name in NEWER_FIELDS)

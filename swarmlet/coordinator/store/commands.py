@@ -276,15 +276,15 @@ class SuspectNodes(Command, frozen=True, kw_only=True, tag="suspect-nodes"):
     reason: str
 
 
-#: The fields of a profile that coordinators of 32b09f17 drop.
+#: The fields of a profile that a command without a key leaves out of its comparison.
 NEWER_FIELDS: Final = ("container_architecture", "old_engine", "glibc", "cloud")
 
 
 class UpdateNode(Command, frozen=True, kw_only=True, tag="update-node"):
     """Record a member's hello, reduced to its token's ceiling (T8); ``clamped`` lists the reductions.
 
-    A change of :data:`NEWER_FIELDS` alone needs a ``key``, for which every version logs a record. All
-    coordinators must number their records alike, because the revisions of objects are those numbers.
+    A change of :data:`NEWER_FIELDS` alone needs a ``key``, as in stored logs and on coordinators of
+    0.4.0. All must number their records alike, because the revisions of objects are those numbers.
     """
 
     node_uid: str

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Collection, Iterable, Mapping
+from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -25,10 +26,22 @@ from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import data_images, for_backup, version_warnings
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.link.stream_targets import ArchiveTarget, ExportTarget, MarkTarget, ReceiveTarget, Written
+from swarmlet.link.stream_targets import (
+    ArchiveTarget,
+    BackupsTarget,
+    ExportTarget,
+    MarkTarget,
+    ReceiveTarget,
+    Written,
+)
 from swarmlet.model.backup_layout import COORDINATOR, protection_warning
-from swarmlet.model.backups import BackupRequest, FetchRequest, FolderRestoreRequest, refuse_updated
-from swarmlet.model.features import EXACT_COPIES, TRANSFERS
+from swarmlet.model.backups import (
+    BackupRequest,
+    BackupView,
+    FetchRequest,
+    FolderRestoreRequest,
+    refuse_updated,
+)
 from swarmlet.model.in_place import why_not_backed_up, why_not_copied
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.names import few
@@ -39,6 +52,7 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
 from swarmlet.model.workload import keeps_running
+from swarmlet.transfer.backup_folder import BACKUP_NAME
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
 PATIENCE_S: Final = 300.0
@@ -48,28 +62,15 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     """Return why volumes cannot be copied from a node or to it now; empty when they can."""
     if node.state not in ONLINE:
         return f"{node.name} is {node.state}"
-    if node.node_uid not in cluster.features:
+    if not cluster.has_said_hello(node.node_uid):
         return f"{node.name} has not connected since the coordinator started"
-    if TRANSFERS not in cluster.features[node.node_uid]:
-        return f"the agent on {node.name} is too old to copy volumes: update swarmlet on that node"
     return ""
 
 
-def why_inexact(cluster: ClusterState, node: NodeRecord) -> str:
-    """Return what a copy from a node or to it lacks because its agent is older; empty if nothing."""
-    if EXACT_COPIES in cluster.features.get(node.node_uid, ()):
-        return ""
-    return (
-        f"the agent on {node.name} is too old to copy extended attributes, ACLs and sparse files, and rounds"
-        " timestamps to seconds"
-    )
-
-
-def backup_warnings(cluster: ClusterState, application: Application, *others: NodeRecord) -> tuple[str, ...]:
-    """Return a sentence for each thing that a backup lacks; ``others`` are further nodes that it passes."""
+def backup_warnings(cluster: ClusterState, application: Application) -> tuple[str, ...]:
+    """Return a sentence for each thing that a backup lacks."""
     owners = owners_by_node(cluster, application)
-    nodes = (*map(cluster.nodes.__getitem__, owners), *others)
-    warnings = list(filter(None, dict.fromkeys(why_inexact(cluster, node) for node in nodes)))
+    warnings: list[str] = []
     copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
     first = application.workloads[0]
     ids = cluster.names.of_app(first.spec.app) if first.spec.app else {first.workload_id}
@@ -161,14 +162,12 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
     found: dict[str, Open] = {COORDINATOR: lambda: description_of(steps, application)}
     for node_uid, on_node in owners.items():
         node = cluster.nodes[node_uid]
-        if node.state not in ONLINE or node_uid not in cluster.features:
+        if node.state not in ONLINE or not cluster.has_said_hello(node_uid):
             raise error(
                 Code.NODE_UNREACHABLE,
                 node=node.name,
                 detail="the node is offline, so its volumes cannot be backed up",
             )
-        if reason := why_unreachable(cluster, node):
-            raise error(Code.TRANSFER_FAILED, detail=reason)
         target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
         found[node.name] = steps.opener(node_uid, target)
     return found
@@ -205,6 +204,23 @@ def backed_up_trees(cluster: ClusterState, application: Application) -> tuple[st
     )
 
 
+async def list_backups(steps: Steps, lender: NodeRecord, folder: str) -> list[BackupView]:
+    """Return the newest backups in a host folder, of all applications; raises as :meth:`Steps.ask`."""
+    target = BackupsTarget(folder, verified=True)
+    files = await steps.ask(lender.node_uid, target, dict[str, tuple[int, bool]])
+    views = (describe_backup(name, size, verified=verified) for name, (size, verified) in files.items())
+    return [view for view in views if view is not None]
+
+
+def describe_backup(name: str, size: int, *, verified: bool) -> BackupView | None:
+    """Return the view of a file, if it has the name of a backup."""
+    if found := BACKUP_NAME.fullmatch(name):
+        with contextlib.suppress(ValueError):  # its digits are no time
+            made_s = int(datetime.fromisoformat(found[2]).timestamp())
+            return BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size, verified=verified)
+    return None
+
+
 def lender_of(
     cluster: ClusterState, request: BackupRequest | FetchRequest | FolderRestoreRequest
 ) -> NodeRecord:
@@ -235,7 +251,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     """
     lender, sources = lender_of(steps.cluster, request), senders(steps, application)
     cluster, made_ms = steps.cluster, steps.clock.wall_ms()
-    job.warn(*backup_warnings(cluster, application, lender))
+    job.warn(*backup_warnings(cluster, application))
     backed_up = backed_up_trees(cluster, application)
     archive = ArchiveTarget(
         application.name, request.folder, tuple(sources), made_ms, request.keep, backed_up
@@ -247,17 +263,14 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     written = await write_archive(steps, lender, archive, job)
     cluster.backups_written_ms[lender.node_uid, request.folder] = steps.clock.wall_ms()
     with job.past_cancelling():
-        verified = Verified(lender.node_uid, request.folder) if written.verified else None
+        verified = Verified(lender.node_uid, request.folder)
         await mark_backed_up(steps, application, made_ms, verified)
     if written.protected:
         job.warn(protection_warning(written.protected))
     if misses_folder(cluster, lender.node_uid, request.folder):
         job.warn(f"the off-site copies do not include the host folder {request.folder} on {lender.name}")
-    if not written.verified:
-        job.warn(f"the backup is not verified: the agent on {lender.name} is too old to read it back")
     deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
-    size = amount(written.size) + ", verified" * written.verified
-    job.report(f"wrote {written.path} on {lender.name} ({size}){deleted}")
+    job.report(f"wrote {written.path} on {lender.name} ({amount(written.size)}, verified){deleted}")
 
 
 async def copy_to_lender(

@@ -1,7 +1,8 @@
 """Begins the backups that files ask for at set times, and tells of those that fail.
 
 The time of the last backup is that which the nodes report with their volumes. So a backup that was missed,
-with a coordinator or a node off, is made up for as soon as it can be.
+with a coordinator or a node off, is made up for as soon as it can be. A full disk can lose that report, and
+each further backup would delete an older one. So the folder decides: a scheduled time gets one backup there.
 """
 
 from __future__ import annotations
@@ -20,7 +21,13 @@ from swarmlet.coordinator.transfers.application_lookup import (
     owners_by_node,
     volumes_on,
 )
-from swarmlet.coordinator.transfers.backups import back_up, stopped_with_data, without_command
+from swarmlet.coordinator.transfers.backups import (
+    back_up,
+    lender_of,
+    list_backups,
+    stopped_with_data,
+    without_command,
+)
 from swarmlet.coordinator.transfers.destinations import schedule_note, schedules
 from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
@@ -67,8 +74,13 @@ class _Try(NamedTuple):
         return view.stage if view.code else "" if view.ended else self.last_failure
 
 
-def is_due(cluster: ClusterState, application: Application, policy: BackupPolicy, now_ms: int) -> bool:
-    """Return whether a time of the schedule has passed since a volume was backed up, or was deployed."""
+def is_due(
+    cluster: ClusterState, application: Application, policy: BackupPolicy, now_ms: int, newest_ms: int = 0
+) -> bool:
+    """Return whether a time of the schedule has passed since a volume was backed up, or was deployed.
+
+    ``newest_ms`` is the time of the newest backup in the folder, if that is known.
+    """
     owners = owners_by_node(cluster, application).items()
     times = [
         volume.backed_up_ms for uid, on_node in owners for volume in volumes_on(cluster.nodes[uid], on_node)
@@ -77,7 +89,7 @@ def is_due(cluster: ClusterState, application: Application, policy: BackupPolicy
         return False
     last_ms = max(times) or min(row.created_ms for row in application.workloads)
     schedule = Schedule(policy.schedule, policy.timezone, shifts=shifts_of(policy.timezone, now_ms))
-    due = next_run(schedule, last_ms // 1000)
+    due = next_run(schedule, max(last_ms, newest_ms) // 1000)
     return due is not None and due <= now_ms // 1000
 
 
@@ -95,6 +107,8 @@ class Transfers:
         self.failed_cluster_backup: Note | None = None
         self._policies: dict[str, BackupPolicy] = {}
         self._tries: dict[str, _Try] = {}
+        #: The time of the newest backup that each application was found to have in its folder.
+        self._newest_ms: dict[str, int] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
         self._due: dict[str, int] = {}
         #: The services of each application whose backup waits until they run, and those that it leaves out.
@@ -124,7 +138,8 @@ class Transfers:
         cluster, now_ms = self.steps.cluster, self.steps.clock.wall_ms()
         scheduled = schedules(cluster)
         self._policies = {name: policy for name, (_, policy) in scheduled.items()}
-        due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms)]
+        newest = self._newest_ms = {name: self._newest_ms.get(name, 0) for name in scheduled}
+        due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms, newest[name])]
         self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
         # A backup without the command's dump would push out one that has it.
         self._awaited = {name: without_command(cluster, scheduled[name][0]) for name in due}
@@ -147,11 +162,7 @@ class Transfers:
 
     def _begin(self, application: Application, policy: BackupPolicy, now_ms: int) -> bool:
         """Begin a backup; return false while another job copies its volumes."""
-        name, request = (
-            application.name,
-            BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep),
-        )
-        work = partial(back_up, self.steps, for_backup(self.steps.cluster, application), request)
+        name, work = application.name, partial(self._back_up_once, application, policy)
         workloads = (row.spec.name for row in application.workloads)
         try:
             job = self.jobs.start(
@@ -165,6 +176,23 @@ class Transfers:
         command = f"stratoswarm backup {app} --folder {policy.folder}{node}"
         self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure, command)
         return True
+
+    async def _back_up_once(self, application: Application, policy: BackupPolicy, job: Job) -> None:
+        """Back up an application, unless its folder has a backup since the last time of the schedule."""
+        steps, name = self.steps, application.name
+        request = BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep)
+        listed = await list_backups(steps, lender_of(steps.cluster, request), policy.folder)
+        now_ms = steps.clock.wall_ms()
+        # One from the future was made by a wrong clock, and would put off all others until then.
+        newest_ms = max(
+            (one.made_ms for one in listed if one.app == name and one.made_ms <= now_ms), default=0
+        )
+        if is_due(steps.cluster, application, policy, now_ms, newest_ms):
+            await back_up(steps, for_backup(steps.cluster, application), request, job)
+            newest_ms = now_ms
+        else:
+            job.report(f"the host folder {policy.folder} already has the backup for this time")
+        self._newest_ms[name] = newest_ms
 
     @property
     def is_backing_up(self) -> bool:

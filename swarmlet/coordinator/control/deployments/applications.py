@@ -25,6 +25,7 @@ from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import unique_name
+from swarmlet.coordinator.state.volume_owners import refuse_lost_name, refuse_name_of_app
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
@@ -45,9 +46,14 @@ def in_application(
     They do not run together if earlier versions left their data on several nodes: no data moves by itself.
     ``volumes`` belong to the whole application, and keep their data whichever workloads mount them.
     """
+    requested = list(specs)
     if not app:
-        return list(specs)
-    requested = _with_replicas_of_mains(cluster, app, list(specs))
+        for spec in requested:
+            refuse_name_of_app(cluster, spec)
+        return requested
+    requested = _with_replicas_of_mains(cluster, app, requested)
+    for spec in requested:
+        refuse_lost_name(cluster.whole, app, spec.name)
     names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
     named = _named(cluster, app, requested, names)
     if taken := project_volumes.heirs(cluster.whole, named, volumes):

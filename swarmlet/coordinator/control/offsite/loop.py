@@ -12,7 +12,7 @@ from typing import IO, Final
 
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
-from swarmlet.coordinator.control.offsite.timing import is_due
+from swarmlet.coordinator.control.offsite.timing import RETRY_MS, is_due
 from swarmlet.coordinator.control.workloads.scaling import trigger
 from swarmlet.coordinator.state.offsite_copier import copier_of
 from swarmlet.coordinator.store import queries
@@ -50,7 +50,7 @@ async def run(services: Services) -> None:
             transfers.failed_cluster_backup = None
         elif not transfers.is_backing_up and is_due(services.cluster, row, context.now_ms()):
             node = services.cluster.nodes[services.cluster.latest(row.workload_id)[0].node_uid]
-            if node.state is NodeState.READY and node.node_uid in services.cluster.features:
+            if node.state is NodeState.READY and services.cluster.has_said_hello(node.node_uid):
                 await _begin_copy(context, row, node)
 
 
@@ -69,6 +69,8 @@ async def _begin_copy(context: Context, row: WorkloadRecord, node: NodeRecord) -
         await trigger(context, row.workload_id)
     except SwarmletError as failure:
         logger.warning("failed to start an off-site copy", extra={"why": failure.what})
+        # The copy stays due, and each try replaces one of the cluster's backups in the folder.
+        await asyncio.sleep(RETRY_MS / 1000)
 
 
 async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) -> None:

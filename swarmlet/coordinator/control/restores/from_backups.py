@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
-from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -23,12 +22,11 @@ from swarmlet.coordinator.store.backup_records import damage_record
 from swarmlet.coordinator.transfers import backup_sources, node_copy
 from swarmlet.coordinator.transfers.backup_sources import BackupSource
 from swarmlet.coordinator.transfers.backup_upload import BackupUpload
-from swarmlet.coordinator.transfers.backups import PATIENCE_S, lender_of
+from swarmlet.coordinator.transfers.backups import PATIENCE_S, describe_backup, lender_of, list_backups
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import (
     Ahead,
-    BackupsTarget,
     FetchTarget,
     InstallTarget,
     Owner,
@@ -37,7 +35,6 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.backups import (
     BackupList,
-    BackupView,
     FetchRequest,
     FolderRestoreRequest,
     RestoreOptions,
@@ -68,23 +65,11 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
             raise
         detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
         raise invalid_request(detail, "bring that node back online, or choose another host folder") from None
-    steps, items = context.services.transfers.steps, []
-    target, damaged = BackupsTarget(request.folder, verified=True), context.services.cluster.damaged_backups
-    for name, about in (await steps.ask(lender.node_uid, target, dict[str, int | tuple[int, bool]])).items():
-        size, verified = (about, False) if isinstance(about, int) else about
-        if view := _view(name, size, verified=verified):
-            is_damaged = (lender.node_uid, request.folder, view.app, view.made_ms // 1000) in damaged
-            items.append(msgspec.structs.replace(view, verified=False) if is_damaged else view)
+    items, damaged = [], context.services.cluster.damaged_backups
+    for view in await list_backups(context.services.transfers.steps, lender, request.folder):
+        is_damaged = (lender.node_uid, request.folder, view.app, view.made_ms // 1000) in damaged
+        items.append(msgspec.structs.replace(view, verified=False) if is_damaged else view)
     return BackupList(items=tuple(items[:MOST_LISTED]))
-
-
-def _view(name: str, size: int, *, verified: bool) -> BackupView | None:
-    """Return the view of a file, if it has the name of a backup."""
-    if found := BACKUP_NAME.fullmatch(name):
-        with contextlib.suppress(ValueError):  # its digits are no time
-            made_s = int(datetime.fromisoformat(found[2]).timestamp())
-            return BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size, verified=verified)
-    return None
 
 
 @contextlib.asynccontextmanager
@@ -94,9 +79,7 @@ async def opened(
     """Yield a backup of a lent folder for a block; once it was found whole, unless ``early``."""
     parts = context.services.transfers
     try:
-        async with backup_sources.in_folder(
-            parts.steps, lender, wanted, parts.scratch, job, early=early
-        ) as source:
+        async with backup_sources.in_folder(parts.steps, lender, wanted, job, early=early) as source:
             yield source
     except SwarmletError as failure:
         if failure.code == Code.VOLUME_BACKUP_DAMAGED:
@@ -106,7 +89,7 @@ async def opened(
 
 async def _record_damage(context: Context, lender: NodeRecord, folder: str, name: str) -> None:
     """Record a damaged backup in the audit log: the nodes whose volumes are in it may be offline."""
-    damaged, view = context.services.cluster.damaged_backups, _view(name, 0, verified=False)
+    damaged, view = context.services.cluster.damaged_backups, describe_backup(name, 0, verified=False)
     if view and (backup := (lender.node_uid, folder, view.app, view.made_ms // 1000)) not in damaged:
         damaged.add(backup)
         with contextlib.suppress(SwarmletError):  # the damage is the failure to report

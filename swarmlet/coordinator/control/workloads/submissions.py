@@ -10,13 +10,13 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_dashboard
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import domain_claims
-from swarmlet.coordinator.control.deployments.stored_specs import sealer_for
+from swarmlet.coordinator.control.deployments.stored_specs import Sealer
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.host import time_zones
-from swarmlet.coordinator.sealing.copied_values import FORM
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.volume_owners import refuse_name_of_app
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import RetryTasks, StopWorkload, SubmitWorkload
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -42,7 +42,7 @@ async def create(context: Context, workload_id: str, spec: WorkloadSpec, intent:
     """Store a workload that has passed its checks, if the cluster has its files."""
     await refuse_missing(context, [spec])
     refuse_hidden_name(context, spec.name)
-    asked = (await sealer_for(context.services, [spec])).asked(workload_id, spec)
+    asked = Sealer(context.services.keys).asked(workload_id, spec)
     result = await context.writer.apply(
         SubmitWorkload(
             at_ms=context.now_ms(),
@@ -82,6 +82,7 @@ async def submitted_spec(context: Context, request: SubmitRequest, workload_id: 
     for fault in sharing_faults((request,), ""):
         raise invalid_request(fault.detail, "stratoswarm deploy FILE")
     (allowed,) = await permitted(context, [workload_spec(request, workload_id)])
+    refuse_name_of_app(context.services.cluster, allowed)
     spec = await with_secrets(context.reader, await with_image(context.reader, allowed))
     time_zones.refuse_unknown([spec])
     context.services.publishing.refuse_taken([spec])
@@ -120,8 +121,6 @@ async def retry(context: Context, ref: str) -> WorkloadView:
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])
-    if services.group is not None:
-        await services.group.prepare(FORM, ())
     command = RetryTasks(
         at_ms=context.now_ms(),
         actor=context.actor,

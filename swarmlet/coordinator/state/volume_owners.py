@@ -1,0 +1,79 @@
+"""Keeps the volumes of a stopped app from workloads outside it. Pure.
+
+Nodes find volumes by the name of their workload, so a name belongs to its app for as long as it has data.
+"""
+
+from __future__ import annotations
+
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.volume_locations import volumes_of
+from swarmlet.errors import Code, error
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.workload import WorkloadSpec
+
+
+def find_owner(cluster: ClusterState, name: str, volume: str) -> WorkloadSpec | None:
+    """Return the last workload with a name that mounted a volume; else the last that may have declared it."""
+    specs = [row.spec for row in _list_newest_first(cluster, name) if row.spec.keeps_volumes]
+    mounting = (spec for spec in specs if any(one.name == volume for one in spec.volumes))
+    declaring = (spec for spec in specs if spec.together)  # only its node knows the volumes of its image
+    return next(mounting, None) or next(declaring, None) or next(iter(specs), None)
+
+
+def refuse_name_of_app(cluster: ClusterState, spec: WorkloadSpec) -> None:
+    """Refuse a new workload without an app if an app has data under its name.
+
+    Raises:
+        SwarmletError: ``SWL-505``.
+    """
+    if (
+        spec.app
+        or _find_running(cluster, spec.name)
+        or (owner := _find_app_with_data(cluster, spec.name)) is None
+    ):
+        return
+    is_seen = bool(cluster.names.of_app(owner.app))  # a restricted user may not know that app
+    why = f"{owner.app}/{owner.own_name} is stopped, and keeps its volumes under that name"
+    way = (
+        f"{why}: choose another name, or delete that app and its data:  stratoswarm rm {owner.app} --volumes"
+    )
+    raise error(Code.NAME_TAKEN, name=spec.name, instead=way if is_seen else "choose another name")
+
+
+def refuse_lost_name(cluster: ClusterState, app: str, own_name: str) -> None:
+    """Refuse to start a service while a workload without an app runs under the name of its volumes.
+
+    Raises:
+        SwarmletError: ``SWL-505``.
+    """
+    rows = [cluster.workloads[item] for item in cluster.names.of(app, own_name)]
+    name = max(rows, key=lambda row: row.created_ms).spec.name if rows else ""
+    running = _find_running(cluster, name)
+    if running and not running.app and (owner := _find_app_with_data(cluster, name)) and owner.app == app:
+        way = (
+            f"{app}/{own_name} keeps its volumes under that name: run  stratoswarm stop {name}  and try again"
+        )
+        raise error(Code.NAME_TAKEN, name=name, instead=way)
+
+
+def _list_newest_first(cluster: ClusterState, name: str) -> list[WorkloadRecord]:
+    rows = map(cluster.whole.workloads.__getitem__, cluster.whole.names.named(name))
+    return sorted(rows, key=lambda row: row.created_ms, reverse=True)
+
+
+def _find_running(cluster: ClusterState, name: str) -> WorkloadSpec | None:
+    return next(
+        (row.spec for row in _list_newest_first(cluster, name) if not is_over(cluster.whole, row)), None
+    )
+
+
+def _find_app_with_data(cluster: ClusterState, name: str) -> WorkloadSpec | None:
+    """Return the service of an app that owns a volume under a name, if a node has one."""
+    if not any(row.spec.app and row.spec.keeps_volumes for row in _list_newest_first(cluster, name)):
+        return None
+    stored = (
+        one for node in cluster.whole.nodes.values() for one in volumes_of(node) if one.workload == name
+    )
+    owners = (find_owner(cluster, name, volume.name) for volume in stored)
+    return next((owner for owner in owners if owner and owner.app), None)
