@@ -79,6 +79,7 @@ nav:
       - Errors: docs/reference/errors.md
       - Scripting: docs/reference/scripting.md
       - Limits: docs/reference/limits.md
+      - How upgrades work: docs/reference/upgrades.md
       - Changelog: CHANGELOG.md
   - Develop:
       - Architecture: ARCHITECTURE.md
