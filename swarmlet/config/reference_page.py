@@ -132,55 +132,8 @@ certificate, and a coordinator stops until you free some space.
 
 ## Stored formats
 
-A newer version of Swarmlet can read everything that an older version stored. An older version rejects a
-database (`SWL-609`) or a backup (`SWL-620`) in a newer format.
-
-This table lists each kind of stored data, its format number, and the version that introduced it. Early
-versions are identified by commit: `c0fc4cf` and `83b5fb21` are both called 0.1.0, and `32b09f17` is 0.2.0. A
-node's *journal* is the file in which it stores its assigned workloads.
-
-| Stored data | Format | Introduced in, and what older versions do |
-|---|---|---|
-| The cluster's database | 1, 2, 5, 12, 15 | `34040a0`, `c0fc4cf`, `789812e`, `83b5fb21`, `32b09f17` |
-| Cluster backups | 1 | `83b5fb21` |
-| The state that several coordinators share: `group.json`, `group.keys`, `group/` | 1 | `83b5fb21`. An older coordinator rejects the database in the same directory |
-| API tokens, and invitations for users and coordinators | 1 | `83b5fb21` |
-| Saved logins: `~/.config/stratoswarm/contexts` | 1 | `83b5fb21` |
-| The data that a [voting node](../operate/coordinators.md) stores for the coordinators: `identity/votes` | 1 | `83b5fb21` |
-| A node's identity and journal, the join token, and the control protocol | 1 | `c0fc4cf` |
-| A node's list of removed nodes (`identity/removals`), and its key for secrets (`secrets/key`) | 1 | `83b5fb21` |
-| A node's journal if a workload has environment variables; it is then encrypted with `secrets/key` | 2 | `83b5fb21`. An older agent sets the journal aside and gets its workloads from the cluster |
-| Disk space reserved for a node's journal: `reserve-a`, `reserve-b` | 1 | `83b5fb21`. An older agent ignores these files |
-| A marker that the node was removed or replaced: the empty file `identity/removed` | 1 | `32b09f17`. An older agent ignores it |
-| A record of which cluster restore copied the node's identity, and whether this node is the copy: `identity/copied` | 1 | `32b09f17`. An older agent ignores it |
-| The reason why a coordinator stopped permanently: `ended.json` | 1 | `32b09f17`. An older version ignores it |
-| A node's list of its volumes: `volumes-known/` | 1 | `32b09f17`. An older agent ignores it |
-| The settings file of a service installed with `--at-boot`, and the first comment in its unit or init script | 1 | `32b09f17` |
-| The state of Swarmlet upgrades (`programs/state.json`), and a program's signed description (`FILE.sig`) | 1 | `32b09f17`. An older version ignores them |
-| A record of which restore created the cluster, which restore has replaced it, and whether it is a test restore: `restores.json` | 1 | `32b09f17`. An older coordinator ignores it |
-| A record of which disk each host folder is on: `folders-known/` | 1 | 0.3.0. An older agent ignores it |
-| A record of what you deployed to a writable mounted file: `deployed` in the file's volume | 1 | 0.3.0. An older agent is never given such a volume |
-| A record of what you deployed to a mounted folder: `deployed` next to the volume, or `.swarmlet-deployed` in a backup | 1 | 0.3.0. An older agent restores it as an ordinary file in the volume |
-| The paths that a node may mount for `deploy --in-place`: `in-place/` | 1 | 0.3.0. An older agent ignores it |
-| Ephemeral tokens and nodes in the cluster's database | 17 | 0.3.0. Upgrade all coordinators before you create an ephemeral token |
-| An ephemeral node's token (`identity/token`); and, in a node's identity, the token, boot and hardware that it joined with | 1 | 0.3.0. An older agent ignores both |
-| The outputs of finished tasks: `results/` | 1 | 0.3.0. An older agent neither reads nor removes them |
-| Workloads that have a standalone Python build or a lease, and the Python builds on a client machine: `~/.local/share/stratoswarm/python` | 1 | 0.3.0. An older agent is never given a workload with a standalone build |
-| A workload's Kubernetes Services, its domains, and its role as the HTTPS proxy: the optional fields `pod`, `domains` and `proxy` | 1 | 0.3.0. An older coordinator ignores these fields, and an older agent is never given the proxy |
-| A node's service names and ports: the optional field `network` in its journal | 1 | 0.3.0. An older agent ignores it |
-| App backups | 1 | `32b09f17`. A backup in a newer format is rejected (`SWL-574`) |
-| App backups with sparse files and extended attributes | 2 | 0.3.0 |
-| For off-site copies: the recovery sheet, and the cluster backup inside `swarmlet-cluster-TIME.tar` | 1 | 0.4.0. To restore with an older version, first extract `cluster.tar` with `tar` |
-| The marker that protects a backup from deletion (`NAME.tar.keep`), the location of a volume's backup (the optional field `verified`), and the record of a volume that a restored node lacks (`expected`) | 1 | 0.4.0. An older agent ignores all three |
-| The file that an app was deployed from: the optional fields `source`, `read_only` and `marks` | 1 | 0.4.0. They are stored only after all coordinators are upgraded |
-| A marker that a workload was pruned or removed: the optional field `dropped` | 1 | 0.4.0. An older coordinator ignores it |
-| What a node's owner has shared and allowed (`sharing.json`), and the images that the node has pulled (`fetched-images/`) | 1 | 0.4.0. An older agent ignores both |
-| A marker for an unfinished copy of a volume in the container engine: the empty file `volumes/transfers/NAME.spare` | 1 | 0.4.0. An older agent removes the marker after a day, but keeps the copy |
-| The settings of a privileged workload (`container.host`), and the optional fields `host_path` (of a host folder) and `file_capabilities` | 1 | 0.4.0. Upgrade all coordinators first. An older agent is never given a privileged workload |
-| A Kubernetes Service that selects one pod (the optional field `replica`), and the proxy's options `behind` and `private` | 1 | 0.4.0. An older coordinator ignores them |
-| Recent events (`history/events.1`), the usage of services (`history/services.1`), and the last hour of the nodes' measurements (`history/hour/`) | 1 | 0.4.0. An older coordinator ignores them |
-| A node's record of the backups that it has verified (`verified-backups.json`), and the audit record of a damaged backup | 1 | 0.4.0. An older agent ignores the file, and an older coordinator only lists the record |
-| The dashboard's domain in the cluster's database | 21 | 0.4.0. Upgrade all coordinators before you set it |
+A newer version of Swarmlet reads everything that an older one stored, but an older version rejects a database
+(`SWL-609`), a cluster backup (`SWL-620`) or an app backup (`SWL-574`) in a newer format.
 
 ## In a container
 
@@ -308,7 +261,7 @@ node, and the last column shows what happens without that support.
 |---|---|---|
 | Read access to the system and its own program, and write access to its own directory (`$HOME`) | Landlock, in Linux 5.13 and later | The workload can read and write whatever its user can |
 | Its own user, if the agent runs as root. The user has a name such as `swarmlet-47365`, because ssh and git need one | A private copy of `/etc/passwd` and `/etc/group`, if the agent can create private mounts. After a second, the agent also adds a user record in `/run/userdb`, so that `ps` shows the name | The agent only adds the record in `/run/userdb`, which needs systemd 249 or later with `libnss-systemd`. Without those, the name is only in `$USER` and `$LOGNAME` |
-| Its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which are removed when it exits | Private mounts, if the agent runs as root or the kernel allows unprivileged user namespaces | The workload gets only `$TMPDIR`, and the locks of Python's `multiprocessing` do not work. This applies in most containers, under [systemd units from before 0.4.0](../operate/upgrade.md#before-040), and on Ubuntu 24.04 and newer unless root starts the agent without systemd |
+| Its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which are removed when it exits | Private mounts, if the agent runs as root or the kernel allows unprivileged user namespaces | The workload gets only `$TMPDIR`, and the locks of Python's `multiprocessing` do not work. This applies in most containers, and on Ubuntu 24.04 and newer unless root starts the agent without systemd |
 | The memory that it requested, or else all the memory that the node allows workloads | A cgroup, which limits all the workload's processes together | Each process is limited separately. Every few seconds, the agent also measures the total, including the total of all processes and containers, and kills the replica that has exceeded the limit |
 | The CPU time that it requested, or else all that the node allows workloads | A cgroup | The agent briefly pauses the workload whenever it has used up its share (`enforcement` then shows `pauses`) |
 | Up to 256 processes and threads. If the workload fails because it needs more, `stratoswarm inspect` tells you | A cgroup | The limit is set on the workload's user, if the agent runs as root |
