@@ -1,6 +1,6 @@
 """The listing of a deployed folder: the digest, owner and mode of each entry. Values only.
 
-The archive of a folder has no owners and few modes, as in ``32b09f17``, whose agents still unpack it.
+The archive of a folder has no owners and few modes, so that its digest stays the same.
 """
 
 from __future__ import annotations

@@ -202,8 +202,8 @@ class NodeView(View, frozen=True, kw_only=True):
     ``cpu_permille`` is of all cores together. ``heartbeat_age_ms`` is ``None`` when no heartbeat was received
     since this coordinator started. ``class_reason`` explains the node's class. ``next_step`` says what to do
     about a state that is not ready. ``ailments`` explains a health other than ok, with the words of
-    ``model/node_conditions.py``; nodes of ``c0fc4cf`` do not send it. ``behind`` is the version of the
-    cluster's agent, where the node has a lower one.
+    ``model/node_conditions.py``. ``behind`` is the version of the cluster's agent, where the node has a lower
+    one.
     """
 
     node_uid: str

@@ -146,7 +146,7 @@ class OneOff(msgspec.Struct, frozen=True, gc=False):
 
 
 class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """The fields of a workload, in the order of the stored form. A new one needs a row of ``FEATURES``.
+    """The fields of a workload, in the order of the stored form. A new one needs a new format.
 
     A process needs ``command``, a container ``image``; a container may have ``command``, too. For Python,
     ``command`` has the arguments of the interpreter: a script, or ``-m`` and a module. Fields of the type

@@ -14,9 +14,10 @@ from tests.bench import cluster, installations
 from tests.bench.measure import Figure, Plan, compared, in_turn
 from tests.fakes.ports import free_port
 from tests.integration.harness import World
+from tests.integration.released import LAST_RELEASE
 
-_BAR = 0.8
-_PEER = f"{installations.RELEASE} by pip"
+_BAR = 1.0
+_PEER = f"{LAST_RELEASE} by pip"
 _WORKLOADS = 10
 _numbers = itertools.count()
 

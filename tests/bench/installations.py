@@ -9,11 +9,9 @@ import venv
 from pathlib import Path
 
 from tests.integration.harness import Programs
-from tests.integration.released import KEPT
+from tests.integration.released import KEPT, LAST_RELEASE
 
 ROOT = Path(__file__).parents[2]
-#: The release whose installation by pip the programs are compared with.
-RELEASE = "32b09f17"
 
 
 def one_file() -> Programs | None:
@@ -30,8 +28,8 @@ def by_pip(directory: Path) -> Programs:
 
 
 def released(directory: Path) -> Programs:
-    """Install the wheel of :data:`RELEASE` in a new environment, once."""
-    return _installed(next((KEPT / RELEASE).glob("*.whl")), directory)
+    """Install the wheel of the last release in a new environment, once."""
+    return _installed(next((KEPT / LAST_RELEASE).glob("*.whl")), directory)
 
 
 def dask_python(directory: Path) -> str:

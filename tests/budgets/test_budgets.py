@@ -28,7 +28,6 @@ from tests.bench.crowd import Crowd
 from tests.budgets.counter import Counter, Counts, least
 from tests.fakes.ports import free_port
 from tests.fakes.waiting import eventually
-from tests.integration import released
 from tests.integration.harness import Running, World
 
 pytestmark = [
@@ -145,35 +144,6 @@ def test_a_task_keeps_its_budget(scene: Scene) -> None:
     needs_records = os.geteuid() == 0 and not has_mounts
     counted = {"a task, on its node": on_node, "a task, on the coordinator": on_coordinator}
     check(counted, _USER_RECORDS if needs_records else Counts())
-
-
-def task_of_release(commit: str, directory: Path) -> Counts:
-    """Return the counts of a task on the agent of a release."""
-    directory.mkdir()
-    world = founded(directory)
-    python = released.programs(commit).swarmlet[:-2]
-    counter = Counter(directory, "agent", "swarmlet.cli.node:main", python)
-    try:
-        world.of_devices = world.of_devices._replace(swarmlet=counter.words)
-        world.start_coordinator(**_ENV)
-        agent = Counted(world.device("worker", token=cluster.token(world), **_ENV), counter)
-        world.wait_state("worker", "ready", _DEADLINE_S)
-        scene, tries = Scene(world, cluster.admin(world), None, agent), []
-        for _ in range(8):
-            agent.take()
-            until_ended(scene, start_tasks(scene, 1, 1))
-            tries.append(agent.take())
-        return least(tries)
-    finally:
-        world.end()
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="only the processes of root's agent have users of their own")
-def test_the_budget_of_a_task_tells_the_release_whose_tasks_were_slow(tmp_path: Path) -> None:
-    """Between these two, short tasks lost a third of their rate."""
-    fast, slow = (task_of_release(commit, tmp_path / commit) for commit in ("83b5fb21", "32b09f17"))
-    print(f"83b5fb21: {fast}\n32b09f17: {slow}")
-    assert fast.files <= BUDGETS["a task, on its node"].files < slow.files
 
 
 def test_a_task_costs_the_coordinator_no_more_when_many_others_wait(scene: Scene) -> None:

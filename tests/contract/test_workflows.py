@@ -394,7 +394,6 @@ def test_cargo_is_told_how_to_link_and_what_not_to_tell(tmp_path: Path) -> None:
 
 
 def test_no_locked_crate_needs_a_newer_rust_than_the_readme_asks_for() -> None:
-    """That is the Rust of Debian 13, and CI has a newer one."""
     host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
     words = ["cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}"]
     crates = json.loads(subprocess.check_output(words, cwd=ROOT))["packages"]

@@ -97,7 +97,8 @@ class Scripted:
 
     def settings(self, **changes: Any) -> m.Settings:
         fields = {
-            "cluster_id": self.authority.cluster_id, "cluster_name": "home", "endpoints": (self.address,),
+            "cluster_id": self.authority.cluster_id,
+            "cluster_name": "home", "endpoints": (self.address,),
             "ca_pins": (self.authority.pin,), "heartbeat_ms": self.heartbeat_ms, "lease_ms": self.lease_ms,
         }  # fmt: skip
         return m.Settings(**(fields | changes))
@@ -132,7 +133,8 @@ class Scripted:
 
     def challenge(self, **changes: Any) -> m.Challenge:
         fields = {
-            "protocol": 1, "newest": PROTOCOL, "cluster_id": self.authority.cluster_id, "cluster_name": "home",
+            "protocol": 1, "newest": PROTOCOL, "cluster_id": self.authority.cluster_id,
+            "cluster_name": "home",
             "time_ms": self.time_ms(), "seen": "127.0.0.1",
         }  # fmt: skip
         return m.Challenge(**(fields | changes))

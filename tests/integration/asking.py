@@ -13,7 +13,7 @@ from typing import Any
 
 class _AdminConnection(http.client.HTTPConnection):
     def __init__(self, path: Path, timeout_s: float = 10) -> None:
-        super().__init__("coordinator", timeout=timeout_s)
+        super().__init__("x", timeout=timeout_s)
         self._path = path
 
     def connect(self) -> None:

@@ -22,8 +22,9 @@ from tests.integration.harness import Programs, Running, World
 from tests.integration.namespaces import Host
 
 KEPT = Path(__file__).parents[1] / "released"
-#: The commits whose programs are kept. Versions can share a number: the first two are both 0.1.0.
+#: The commits whose programs are kept, and that of the last release.
 RELEASES = sorted(wheel.parent.name for wheel in KEPT.glob("*/*.whl"))
+LAST_RELEASE = "d830c21a"
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
 
@@ -42,8 +43,8 @@ def _unpacked(commit: str) -> Path:
 
 
 @functools.cache
-def programs(commit: str) -> Programs:
-    """Return the programs of a release; this interpreter and what is installed for it run them."""
+def python(commit: str = LAST_RELEASE) -> tuple[str, ...]:
+    """Return the command of this interpreter with the package of a release, and today's tests."""
     machine, libc = platform.machine(), platform.libc_ver()[0]
     if (machine, libc) != ("x86_64", "glibc"):
         pytest.skip(
@@ -52,7 +53,7 @@ def programs(commit: str) -> Programs:
     place = _unpacked(commit)
     # -P: the current directory, where today's package is, does not come first.
     # Without bytecode each of its commands would compile all modules again.
-    start = ("env", "PYTHONDONTWRITEBYTECODE=", f"PYTHONPATH={place}", sys.executable, "-P")
+    start = ("env", "PYTHONDONTWRITEBYTECODE=", f"PYTHONPATH={place}:{KEPT.parents[1]}", sys.executable, "-P")
     taken = subprocess.run(
         [*start, "-c", "import swarmlet; print(swarmlet.__file__)"],
         capture_output=True,
@@ -61,6 +62,12 @@ def programs(commit: str) -> Programs:
         timeout=20,
     )
     assert taken.stdout.startswith(str(place)), f"another version would be tried: {taken.stdout}"
+    return start
+
+
+def programs(commit: str = LAST_RELEASE) -> Programs:
+    """Return the programs of a release; this interpreter and what is installed for it run them."""
+    start = python(commit)
     return Programs((*start, "-m", "swarmlet.cli.cluster"), (*start, "-m", "swarmlet.cli.node"))
 
 

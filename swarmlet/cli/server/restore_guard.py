@@ -19,7 +19,7 @@ from swarmlet.link.engine import Connection, Link
 def refuse_living(render: Renderer, manifest: Manifest, pin: bytes) -> None:
     """Raise ``SWL-625`` at a terminal if the cluster with the root key ``pin`` answers at its addresses.
 
-    A script only gets a warning: with ``83b5fb21`` it could restore first, and stop the old coordinator then.
+    A script only gets a warning, because it may restore first, and stop the old coordinator then.
     """
     address = asyncio.run(_answering_address(manifest.endpoints or (), pin, manifest.cluster_id))
     if address is None:

@@ -1,7 +1,7 @@
 """The README from a clone, on two machines with Debian 13: ``make proof ONLY=install``.
 
-Neither machine has internet. The first one gets Rust's crates and PyPI's wheels in a folder instead,
-and builds before it boots, because an emulated compiler would take an hour.
+Neither machine has internet. The first one gets this machine's Rust, the crates and PyPI's wheels in a
+folder instead, and builds before it boots, because an emulated compiler would take an hour.
 """
 
 from __future__ import annotations
@@ -47,7 +47,9 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     pip = [sys.executable, "-m", "pip", "download", "--quiet", "--only-binary=:all:", "--no-deps"]
     pip += [f"--dest={files}/wheels", "--constraint=requirements.lock"]
     tools = re.findall(r"\w+==[\d.]+", (ROOT / "scripts/wheel.sh").read_text())
+    rust = subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip()
     for words in (
+        ["cp", "-a", rust, files / "rust"],
         ["cargo", "vendor", "--quiet", "--locked", files / "crates"],
         [*pip, "--python-version=3.13", "pip", *tools, "--requirement=requirements.lock"],
         *([*pip, f"--python-version=3.{minor}", "msgspec"] for minor in range(11, 16)),
@@ -76,7 +78,7 @@ def made(server: Machine, files: Path, target: str) -> str:
         {line for line in readme.commands() if line.startswith(f"make {target}")},
         time.monotonic(),
     )
-    done = server.run_unbooted(f"cd swarmlet && {line}", files, user=roots.USER)
+    done = server.run_unbooted(f"cd swarmlet && PATH=/mnt/rust/bin:$PATH && {line}", files, user=roots.USER)
     print(f"server$ {line}   # {time.monotonic() - began:.0f} s\n{done.text[-20_000:]}")
     assert done.code == 0
     return done.text

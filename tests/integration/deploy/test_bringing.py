@@ -26,7 +26,7 @@ class Client(http.client.HTTPConnection):
     """Speaks to the admin socket of a world over one connection after the other."""
 
     def __init__(self, world: World) -> None:
-        super().__init__("coordinator", timeout=60)
+        super().__init__("x", timeout=60)
         directory = world.cluster_dir
         self.path = coordinator_paths.admin_socket(str(directory.resolve()), directory.stat().st_uid)
 

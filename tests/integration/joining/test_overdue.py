@@ -8,20 +8,14 @@ from pathlib import Path
 import pytest
 
 from tests.integration.clocks import Clocks
-from tests.integration.harness import TODAY, Programs, eventually
+from tests.integration.harness import eventually
 from tests.integration.hostile import seen_off
-from tests.integration.released import FAKETIME, programs
+from tests.integration.released import FAKETIME
 
 pytestmark = [
     pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),
     pytest.mark.timeout(240),
 ]
-
-
-@pytest.fixture(scope="module")
-def released() -> Programs:
-    """The one version whose agents learn the time only by connecting."""
-    return programs("c0fc4cf")
 
 
 @pytest.fixture
@@ -40,28 +34,16 @@ def runs(world: Clocks, name: str) -> dict[str, object]:
     return eventually(running, f"{name} running", 90)
 
 
-def test_a_clock_that_is_set_two_days_ahead_ends_every_certificate_and_no_work(
-    world: Clocks, released: Programs
-) -> None:
+def test_a_clock_that_is_set_two_days_ahead_ends_every_certificate_and_no_work(world: Clocks) -> None:
     """As of a coordinator without a battery that a time service sets right after its start."""
     world.start_coordinator()
     world.device("pi", token=world.token())
-    world.of_devices = released
-    world.device("old", token=world.token())
-    world.of_devices = TODAY
-    for name in ("pi", "old"):
-        world.wait_state(name, "ready")
-        world.stratoswarm_ok(
-            "run", "--name", f"on-{name}", "-d", "--constraint", f"name=={name}", "--", "sleep", "600"
-        )
-    before = {name: runs(world, f"on-{name}") for name in ("pi", "old")}
-    serials = world.serials()
+    world.wait_state("pi", "ready")
+    world.stratoswarm_ok("run", "--name", "before", "-d", "--", "sleep", "600")
+    before, serials = runs(world, "before"), world.serials()
 
     world.believe("coordinator", "+2d")
-    for name in ("pi", "old"):
-        world.stratoswarm_ok(
-            "run", "--name", f"new-{name}", "-d", "--constraint", f"name=={name}", "--", "sleep", "600"
-        )
-        runs(world, f"new-{name}")
-        assert world.serials()[name] != serials[name], "it got new work with its old certificate"
-        assert runs(world, f"on-{name}")["assignment_id"] == before[name]["assignment_id"]
+    world.stratoswarm_ok("run", "--name", "after", "-d", "--", "sleep", "600")
+    runs(world, "after")
+    assert world.serials()["pi"] != serials["pi"], "it got new work with its old certificate"
+    assert runs(world, "before")["assignment_id"] == before["assignment_id"]

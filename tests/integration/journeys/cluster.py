@@ -24,7 +24,6 @@ from tests.integration.journeys import app
 from tests.integration.journeys.plan import RESTORES, Journey
 from tests.integration.namespaces import Network
 
-LAST_RELEASE = "75a9d9a9"
 _ROLES = {"admin": ["admin"], "operator": ["operator"], "restricted": ["operator", "--on", "room=lab"]}
 #: Seconds after which a command hangs.
 _HANGS_S = 240
@@ -36,10 +35,10 @@ class Done(NamedTuple):
 
 
 def programs_under_test() -> Programs:
-    """Return today's programs, those in the folder ``JOURNEY_PROGRAMS``, or those of ``JOURNEY_RELEASE``."""
+    """Return today's programs, or those in the folder ``JOURNEY_PROGRAMS``."""
     if folder := os.environ.get("JOURNEY_PROGRAMS"):
         return Programs((f"{folder}/stratoswarm",), (f"{folder}/swarmlet",))
-    return released.programs(commit) if (commit := os.environ.get("JOURNEY_RELEASE")) else TODAY
+    return TODAY
 
 
 class Cluster:
@@ -50,7 +49,7 @@ class Cluster:
         #: The path that a Compose file mounts before any node shares it.
         self.later = home.directory / "later"
         self._settings: dict[str, dict[str, str]] = {}
-        self._use(released.programs(LAST_RELEASE) if journey.event == "upgrade" else programs_under_test())
+        self._use(released.programs() if journey.event == "upgrade" else programs_under_test())
         home.start_cluster()
         self.received = self._receiver()
         if journey.user in _ROLES or journey.front == "kubectl":
@@ -127,8 +126,7 @@ class Cluster:
     def _join(self, name: str, allow: str, **settings: str) -> None:
         shares = "SWARM_FOLDERS" in settings or self.journey.action == "use-shared"
         token = self.home.token("--allow", allow + ",device" * shares)
-        is_released = self.journey.event == "upgrade" or "JOURNEY_RELEASE" in os.environ
-        shared = "" if is_released else settings.pop("SWARM_FOLDERS", "")
+        shared = settings.pop("SWARM_FOLDERS", "")
         self._settings[name] = {"SWARM_DOCKER_HOST": "off", **settings}
         self.agents[name] = self.home.device(name, token=token, **self._settings[name])
         self.home.wait_state(name, "ready", 90)
@@ -161,7 +159,10 @@ class Cluster:
     def script(self, *words: str) -> Done:
         """Take a step by the journey's front end that is not the command line."""
         module = "tests.integration.journeys.front_ends"
-        return self._run([sys.executable, "-m", module, self.journey.front, *words], is_admin=False)
+        is_released = self.home.of_cluster != programs_under_test()
+        # The library has to be of the coordinator's version.
+        python = released.python() if is_released else (sys.executable,)
+        return self._run([*python, "-m", module, self.journey.front, *words], is_admin=False)
 
     def kubectl(self, *words: str) -> Done:
         return self._run([os.environ["KUBECTL_NEW"], "--namespace", app.NAME, *words], is_admin=False)

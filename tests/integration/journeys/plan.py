@@ -57,8 +57,6 @@ class Journey(NamedTuple):
 
 
 PROCESSES = ("process", "script", "schedule")
-#: The values that the last release does not have.
-NEW = ("privileged", "front-proxy")
 #: Values that make no sense together, with the reason. What the product refuses is judged instead.
 EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "processes have no engine and no mounts": (PROCESSES, ("engine-restarted", "pruned", "host-folder")),
@@ -76,9 +74,7 @@ EXCLUDED: dict[str, tuple[Collection[str], Collection[str]]] = {
     "a page uploads a file in the browser's own tests": (("dashboard",), ("restore-file",)),
     "only the command line fetches off-site copies": (("dashboard", "library"), ("restore-offsite",)),
     "kubectl runs containers": (("kubectl",), (*PROCESSES, "host-folder")),
-    "a manifest has no such keys": (("kubectl",), NEW),
-    "the last release keeps the name for the failed service": (("upgrade",), ("fix-first-deploy",)),
-    "the last release has neither": (("upgrade",), NEW),
+    "a manifest has no such keys": (("kubectl",), ("privileged", "front-proxy")),
     "kubectl has no verb for data": (("kubectl",), (*RESTORES, "migrate", "remove")),
     "a pod is tried again for ever": (("kubectl",), ("fix-first-deploy",)),
     "the browser's own tests remove whole apps": (("dashboard",), ("remove",)),

@@ -1,12 +1,10 @@
-"""Some fixed journeys, and the proof ``journeys``, which takes a whole cover and tries its own rules."""
+"""Some fixed journeys, and the proof ``journeys``, which takes a whole cover."""
 
 from __future__ import annotations
 
-import functools
 import os
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from itertools import count, islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,8 +14,7 @@ from tests.integration import kubectl
 from tests.integration import own_engines as own
 from tests.integration.data import offsite
 from tests.integration.internet import caddy
-from tests.integration.journeys.cluster import LAST_RELEASE
-from tests.integration.journeys.plan import BAD_UPDATES, NEW, Journey, cover
+from tests.integration.journeys.plan import Journey, cover
 from tests.integration.journeys.rules import Finding
 from tests.integration.journeys.travel import travel
 
@@ -45,20 +42,6 @@ FIXED = [
 ]
 #: Faults that later work will fix: the values that meet in one, the rule that it breaks, and that work.
 EXPECTED: list[tuple[set[str], str, str]] = []
-#: The worst faults of the last release: the values that meet in one, and its report in that release's words.
-RELEASED = {
-    "a database cannot be restored from a folder": ({"restore-folder", "no-event"}, "cut off or damaged"),
-    "a pinned app cannot be restored elsewhere": (
-        {"pinned", "restore-file", "node-lost"},
-        "no node can take",
-    ),
-    "a broken version stays on two nodes": ({"spread", "never-listens", "cli"}, "was called a success"),
-    "a failing schedule is no problem": ({"schedule", "exits-at-once"}, "fails, with problems ()"),
-    "a restricted user cannot run a command": ({"restricted", "cli", "no-event"}, "SWL-799"),
-    "a health check carries a secret out": ({"turns-unhealthy"}, "has planted-secret"),
-    "names fail after a prune": ({"container", "spread", "name", "pruned"}, "fails, with problems ()"),
-}
-_cover = functools.cache(cover)
 #: Journeys mostly wait.
 _AT_ONCE = 3 * len(os.sched_getaffinity(0))
 
@@ -85,14 +68,6 @@ def complaints(journey: Journey, outcome: Outcome) -> str:
     lines += (f"this works now, so remove it from EXPECTED: {expected[rule]}" for rule in fixed)
     again = f"again: make proof ONLY=journeys K=cover JOURNEYS={journey}"
     return "\n".join([*lines, again, outcome.story]) if lines else ""
-
-
-def generated_with(values: set[str]) -> list[Journey]:
-    """Return the first generated journeys with some values, and without a bad update that would hide them."""
-    later = {*NEW, "use-shared", "stop-start"}  # the last release cannot do these
-    others = {*BAD_UPDATES, *later, "restore-after-failure", "fix-first-deploy"} - values
-    found = (one for seed in count() for one in _cover(seed) if values <= {*one} and others.isdisjoint(one))
-    return [*islice(found, 4 if "pruned" in values else 2)]  # that fault shows three times in four
 
 
 @pytest.fixture(scope="module")
@@ -129,16 +104,3 @@ def test_no_journey_of_a_cover_breaks_a_rule(begin) -> None:
         print(f"==== {journey}: {found or 'passed'}", flush=True)
         broken += [str(journey)] if found else []
     assert broken == []
-
-
-@pytest.mark.proof("journeys")
-@pytest.mark.timeout(0)
-def test_the_rules_find_the_faults_of_the_last_release(begin, monkeypatch) -> None:
-    monkeypatch.setenv("JOURNEY_RELEASE", LAST_RELEASE)
-    chosen = {fault: generated_with(values) for fault, (values, _) in RELEASED.items()}
-    futures, missed = begin({one: None for some in chosen.values() for one in some}), []
-    for fault, (_, words) in RELEASED.items():
-        found = [one for journey in chosen[fault] for one in futures[journey].result().findings]
-        print(f"==== {fault}", *chosen[fault], *(f"{one.rule}: {one.text[-300:]}" for one in found), sep="\n")
-        missed += [] if any(words in one.text for one in found) else [fault]
-    assert missed == []

@@ -121,7 +121,7 @@ class _Trip:
             time.sleep(3)  # for some records
             self._lost = (time.monotonic() - 1, float("inf"))
             self._try("backup", app.NAME)
-        if self._journey.action == "restore-offsite" and self._journey.event != "upgrade":
+        if self._journey.action == "restore-offsite":
             self._cluster.copy_offsite()
 
     def _act(self) -> None:
@@ -288,8 +288,6 @@ class _Trip:
             )
 
     def _fetch_offsite(self) -> None:
-        if self._journey.event == "upgrade":  # the last release has no off-site copies
-            self._cluster.copy_offsite()
         for backup in self._home.directory.glob(f"backups/{app.NAME}-*.tar"):
             backup.unlink()
         self._try("fetch", app.NAME)

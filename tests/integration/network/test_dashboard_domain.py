@@ -29,7 +29,6 @@ from tests.integration.harness import eventually
 from tests.integration.home import Home, home_in
 from tests.integration.internet import Answer, Authority, Visitor, caddy, certificate, names_for
 from tests.integration.network.test_domains import server
-from tests.integration.released import programs
 
 pytestmark = [pytest.mark.netns, pytest.mark.timeout(300)]
 
@@ -281,11 +280,9 @@ def test_an_operators_shell_in_the_proxy_ends_when_the_dashboard_gets_a_domain(c
     assert shell.process.wait(30)
 
 
-def test_an_agent_of_0_3_0_behind_a_router_serves_a_private_name_until_that_is_off(cluster: Home) -> None:
+def test_an_agent_behind_a_router_serves_a_private_name_until_that_is_off(cluster: Home) -> None:
     far, token = cluster.behind_router("far"), cluster.token("--allow", "ports")
-    today, cluster.of_devices = cluster.of_devices, programs("75a9d9a9")
     cluster.device("far", token=token, host=far, SWARM_READABLE_DIRS=str(Path(caddy()).parent))
-    cluster.of_devices = today
     cluster.wait_state("far", "ready")
     cluster.stratoswarm_ok("domains", "on", "far")
     until_served(cluster)

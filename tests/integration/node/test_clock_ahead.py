@@ -10,21 +10,15 @@ import pytest
 
 from swarmlet.report import local
 from tests.integration.clocks import Clocks
-from tests.integration.harness import TODAY, Programs, eventually
+from tests.integration.harness import TODAY, eventually
 from tests.integration.hostile import seen_off
-from tests.integration.released import FAKETIME, programs
+from tests.integration.released import FAKETIME
 
 pytestmark = [
     pytest.mark.skipif(FAKETIME is None, reason="libfaketime (Debian: faketime) is not installed"),
     pytest.mark.timeout(240),
 ]
 DAY_MS = 86_400_000
-
-
-@pytest.fixture(scope="module")
-def released() -> Programs:
-    """The one version that follows a clock which jumps ahead; its agents learn the time by connecting."""
-    return programs("c0fc4cf")
 
 
 @pytest.fixture
@@ -79,31 +73,25 @@ def test_starts_with_a_clock_far_ahead_are_told_and_change_nothing(world: Clocks
 
 
 @pytest.mark.parametrize("ahead", ["+61d", "+400d"])
-def test_accepting_the_clock_mends_what_a_released_version_left(
-    world: Clocks, released: Programs, ahead: str
-) -> None:
+def test_accepting_the_clock_mends_what_a_wrong_time_service_left(world: Clocks, ahead: str) -> None:
     """Its members were told the wrong time and go on by it: their agents are not started again."""
-    world.of_cluster = world.of_devices = released
     world.start_coordinator()
-    agent = world.device("old", token=world.token())
-    world.of_devices = TODAY
-    world.device("pi", token=world.token())
-    is_back(world, "old")
+    agent = world.device("pi", token=world.token())
     is_back(world, "pi")
+    world.synchronise(on=True)
     world.restart_coordinator(ahead)
 
     def was_told() -> bool:
         # By 400 days its certificate is over for too long to be renewed.
-        trouble = str(local.send_command(str(world.directory / "old"), local.Command("status"), 10))
+        trouble = str(local.send_command(str(world.directory / "pi"), local.Command("status"), 10))
         return "certificate renewed" in agent.output or "it refused this node for now" in trouble
 
     eventually(was_told, "the member being told the wrong time", 90)
-    world.of_cluster = TODAY
+    world.synchronise(on=False)
     world.restart_coordinator("+0", "--accept-clock")
-    is_whole(world, "old", "pi")
+    is_whole(world, "pi")
     world.restart_coordinator("+0")
-    world.of_devices = released
-    is_whole(world, "old", "pi")
+    is_whole(world, "pi")
 
 
 def test_a_clock_that_jumps_ahead_while_the_coordinator_runs_is_followed_once_a_time_service_sets_it(
@@ -141,7 +129,7 @@ def test_a_coordinator_that_was_off_for_long_goes_by_a_clock_that_a_time_service
 
 
 def test_a_cluster_that_was_founded_by_a_clock_far_ahead_is_mended_by_accepting_the_right_one(
-    world: Clocks, released: Programs
+    world: Clocks,
 ) -> None:
     world.believe("coordinator", "+400d")
     words = (*TODAY.stratoswarm, "cluster", "init", "--data-dir", str(world.cluster_dir))
@@ -153,6 +141,4 @@ def test_a_cluster_that_was_founded_by_a_clock_far_ahead_is_mended_by_accepting_
     assert "earlier than the cluster's last record" in world.stratoswarm("cluster", "status").stderr
     is_back(world, "pi")
     world.restart_coordinator("+0", "--accept-clock")
-    is_whole(world, "pi")
-    world.of_devices = released
     is_whole(world, "pi")

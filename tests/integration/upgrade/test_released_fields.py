@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.released import RELEASES, programs
+from tests.integration.released import RELEASES, python
 
 pytestmark = pytest.mark.core
 
@@ -28,8 +28,7 @@ def facts(*start: str) -> set[tuple[str, str]]:
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("commit", RELEASES)
 def test_every_route_and_field_of_a_release_is_still_there(commit: str) -> None:
-    python = programs(commit).stratoswarm[:-2]
-    before, today = facts(*python), facts(sys.executable, "-P")
+    before, today = facts(*python(commit)), facts(sys.executable, "-P")
     assert ("NodeList.items[].profile", "always") in before
     assert sorted(before - today) == []
     known = {path for path, _ in before}

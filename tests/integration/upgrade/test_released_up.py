@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.integration.harness import eventually
-from tests.integration.home import Home
+from tests.integration.home import Home, socket_on
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Network
 from tests.integration.released import FAKETIME, KEPT, Dated, unpack
@@ -30,6 +31,7 @@ class Sample(NamedTuple):
     cluster_id: str
     begun: int
     has_outputs: bool
+    has_ipv6: bool = True
 
 
 SAMPLES = {
@@ -38,11 +40,18 @@ SAMPLES = {
         "d47f24d8aa7dcd1134f73b989d0fc269",
         1798301119,
         has_outputs=False,
+        has_ipv6=False,
     ),
     "75a9d9a9": Sample(
         datetime(2026, 12, 30, 12, tzinfo=UTC),
         "8d8256d18697fac007ffd042bf8c4108",
         1798616608,
+        has_outputs=True,
+    ),
+    "d830c21a": Sample(
+        datetime(2027, 1, 8, 14, tzinfo=UTC),
+        "7b431b68f2bc370b9c4737f3cff2e841",
+        1799402677,
         has_outputs=True,
     ),
 }
@@ -89,6 +98,8 @@ def test_the_cluster_goes_on_with_its_node_work_data_and_people(home: DatedHome,
     assert home.ask("/v1/cluster")["cluster_id"] == home.sample.cluster_id
     assert home.wait_state("keeper", "ready")["labels"] == {"zone": "garden"}
     serves_its_page(home)
+    with socket_on(home.desk, family=socket.AF_INET6) as client:
+        assert (client.connect_ex(("::1", 8080)) == 0) is home.sample.has_ipv6
 
     def work() -> dict[str, str]:
         return {item["name"]: item["state"] for item in home.ask("/v1/workloads?all=true")["items"]}

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
+from swarmlet.model.old_reasons import read_cause
 
 from swarmlet.errors import Code, error
 from swarmlet.model.causes import Cause, CauseKind, cause_of, of_error, without_output, without_retry
-from swarmlet.model.old_reasons import read_cause
 from swarmlet.model.spec import Step
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.workloads.exit_reasons import Exit

@@ -141,7 +141,8 @@ class Cluster:
 
 def greeting(**given) -> m.Hello:
     return m.Hello(**{
-        "protocol": PROTOCOL, "version": __version__, "boot_id": "boot", "name": "pi", "profile": profile("pi"),
+        "protocol": PROTOCOL, "version": __version__, "boot_id": "boot", "name": "pi",
+        "profile": profile("pi"),
         "generation": 0,
         **given,
     })  # fmt: skip

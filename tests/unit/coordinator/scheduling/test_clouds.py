@@ -141,7 +141,7 @@ def test_a_notice_stops_a_task_that_a_drain_would_let_finish() -> None:
 
 def test_no_vote_goes_to_such_a_machine_by_itself() -> None:
     nodes = [machine("a", spot=True, seen="192.0.2.1"), machine("b", seen="192.0.2.2")]
-    assert steadiest(nodes, {one.node_uid: (VOTES,) for one in nodes}, {}, ()) == "uid-b"
+    assert steadiest(nodes, {one.node_uid for one in nodes}, {}, ()) == "uid-b"
 
 
 @pytest.mark.parametrize(("notice", "is_suspended"), [("", True), ("it goes", False)])

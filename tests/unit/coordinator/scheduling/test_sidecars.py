@@ -17,7 +17,7 @@ from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import key_of
 from tests.fakes.judging import apply
-from tests.fakes.records import assignment
+from tests.fakes.records import AGENT, assignment
 from tests.unit.coordinator.scheduling.test_colocation import cluster, host, service
 
 WEB = service("web", replicas=2)

@@ -72,11 +72,11 @@ def test_nothing_is_said_of_a_node_without_an_engine_or_one_that_uses_it(engine,
     assert not [*unused_engine_notes(cluster_of(engine, capabilities, "n"))]
 
 
-def test_an_engine_that_opens_is_no_longer_reported_and_a_report_adds_no_other_feature() -> None:
-    closed = with_engine_flags((), EngineReport(closed=CLOSED_TO_SERVICE))
-    assert closed == (CLOSED_TO_SERVICE,)
-    assert with_engine_flags(closed, EngineReport("docker 28")) == ()
-    assert with_engine_flags((), EngineReport(closed=names()[0])) == ()
+def test_an_engine_that_opens_is_no_longer_reported_and_a_report_adds_no_other_fact() -> None:
+    closed = apply_engine_facts(frozenset(), EngineReport(closed=CLOSED_TO_SERVICE))
+    assert closed == {CLOSED_TO_SERVICE}
+    assert apply_engine_facts(closed, EngineReport("docker 28")) == set()
+    assert apply_engine_facts(frozenset(), EngineReport(closed="privileged")) == set()
 
 
 def test_constraints_that_contradict_each_other_do_not_hide_the_engine() -> None:
