@@ -10,6 +10,7 @@ from swarmlet.coordinator.scheduling.planner import Plan, plan
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews, PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.causes import Cause, CauseKind, Why
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout, begun
@@ -22,6 +23,13 @@ from tests.fakes.records import AGENT, CLUSTER, assignment, node, profile, workl
 CRASHES, SICK = ("crash",), ("sick",)
 
 
+def trouble(reason: str, retry_s: int | None = None, **fields: str) -> Why:
+    """Return what an agent reports of a replica that does not start; an error begins with its code."""
+    code = reason.partition(":")[0] if reason.startswith("SWL-") else ""
+    cause = Cause(CauseKind.ERROR, code, fields, retry_s=retry_s) if code else Cause()
+    return Why(reason + cause.retry_text, cause)
+
+
 class Fleet:
     """Nodes of four cores each. Only what the cluster state marks is planned, as in the scheduler's loop."""
 
@@ -32,7 +40,7 @@ class Fleet:
         #: The result of each fetch; ``None`` while nodes have every image.
         self.registry: ImageNews | None = None
         #: Why new replicas do not start on a node, by its name.
-        self.trouble: dict[str, str] = {}
+        self.trouble: dict[str, Why] = {}
         #: Since when nodes that still count as ready are cut off, by uid.
         self.cut_ms: dict[str, int] = {}
         self.stopped: list[AssignmentRecord] = []
@@ -122,18 +130,21 @@ class Fleet:
         if record.stop:
             self._report(record, State.STOPPED if record.state is State.STOPPING else State.STOPPING)
         elif record.state is not State.RUNNING and trouble is not None:
-            self._report(record, State.PREPARING, reason=trouble)
+            self._report(record, State.PREPARING, reason=trouble.reason, cause=trouble.cause)
         elif record.state is not State.RUNNING:
             self._report(record, State.RUNNING, healthy_ms=None if spec.command == SICK else self.now_ms)
         elif spec.command == CRASHES:
-            again = "exit code 1; starts again in 1 s"
-            self._report(record, State.PREPARING, restarts=record.restarts + 1, exit_code=1, reason=again)
+            again = Why("exit code 1; starts again in 1 s", Cause(CauseKind.EXITED, retry_s=1))
+            self._report(
+                record, State.PREPARING, restarts=record.restarts + 1, exit_code=1, **again._asdict()
+            )
         elif spec.command == SICK and spec.health and self.now_ms - record.state_since_ms > 60_000:
-            self._report(record, State.RUNNING, reason="health check failed 3 times: GET / answered 500")
+            sick = "health check failed 3 times: GET / answered 500"
+            self._report(record, State.RUNNING, reason=sick, cause=Cause(CauseKind.CHECK_FAILED))
 
     def _report(self, record: AssignmentRecord, state: State, **given: Any) -> None:
         since_ms = record.state_since_ms if record.state is state else self.now_ms
-        fields = {"reason": "", "exit_code": None, "healthy_ms": None, **given}
+        fields = {"reason": "", "cause": Cause(), "exit_code": None, "healthy_ms": None, **given}
         self.cluster.put_assignment(replace(record, state=state, state_since_ms=since_ms, **fields))
 
     def _apply(self, decided: Plan) -> None:

@@ -97,8 +97,7 @@ class Scripted:
 
     def settings(self, **changes: Any) -> m.Settings:
         fields = {
-            "cluster_id": self.authority.cluster_id,
-            "cluster_name": "home", "endpoints": (self.address,),
+            "cluster_id": self.authority.cluster_id, "cluster_name": "home", "endpoints": (self.address,),
             "ca_pins": (self.authority.pin,), "heartbeat_ms": self.heartbeat_ms, "lease_ms": self.lease_ms,
         }  # fmt: skip
         return m.Settings(**(fields | changes))
@@ -134,8 +133,7 @@ class Scripted:
     def challenge(self, **changes: Any) -> m.Challenge:
         fields = {
             "protocol": 1, "newest": PROTOCOL, "cluster_id": self.authority.cluster_id,
-            "cluster_name": "home",
-            "time_ms": self.time_ms(), "seen": "127.0.0.1",
+            "cluster_name": "home", "time_ms": self.time_ms(), "seen": "127.0.0.1",
         }  # fmt: skip
         return m.Challenge(**(fields | changes))
 
@@ -155,7 +153,7 @@ class Scripted:
     def welcome(self, guest: Guest, hello: m.Hello) -> None:
         self.link.engine.admit(guest.conn, guest.uid, self.heartbeat_ms, self.lease_ms)
         self.say(guest, m.Welcome(hello.name, self.settings(), self.time_ms()))
-        self.say(guest, m.Desired(1, 0, full=True, assignments=()))
+        self.say(guest, m.Desired(1, 0, full=True, assignments=(), part=1))
 
     def renew(self, guest: Guest, request: m.RenewRequest) -> None:
         chain = self.issue(request.csr, str(uuid.UUID(bytes=guest.uid)))

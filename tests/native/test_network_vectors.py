@@ -129,10 +129,3 @@ def test_a_message_has_these_bytes_and_is_read_from_them(message, plain) -> None
 def test_every_message_and_every_row_has_a_vector() -> None:
     assert {*get_args(net.ToNode | net.ToCoordinator), StreamOpen} == {type(one) for one, _ in VECTORS}
     assert set(get_args(net.Row | None)) == {type(row) for row, _ in ROWS.values()}
-
-
-def test_the_welcome_of_a_released_coordinator_says_that_it_knows_no_names() -> None:
-    welcome = m.Welcome("pi", m.Settings("ab" * 16, "home", (), (), 5000, 15_000), 1, network=True)
-    plain = msgspec.msgpack.decode(m.encode(welcome))
-    assert plain.pop("network") is True
-    assert m.decode(msgspec.msgpack.encode(plain)).network is False

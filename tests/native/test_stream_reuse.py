@@ -193,7 +193,7 @@ def test_a_replica_that_still_reads_the_last_connection_loses_none_of_it(way: Wa
     assert rest(served) == (data, "end")
 
 
-def test_the_stream_to_an_older_agent_ends_with_its_connection(way: Way) -> None:
+def test_a_stream_without_a_permit_ends_with_its_connection(way: Way) -> None:
     way.permits["node"] = None
     talk(*way.open())
     assert (way.ended(way.near), way.ended(way.far)) == (0, 0)

@@ -18,6 +18,7 @@ from swarmlet.client.progress import (
     with_doubts,
 )
 from swarmlet.client.wait import late
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.membership import NodeState
 from swarmlet.model.rollout import Obstacle, Phase, UpdateView
@@ -203,7 +204,10 @@ def test_nobody_waits_for_an_update_that_cannot_go_on_and_no_advice_ends_what_ru
 def test_a_task_that_others_wait_for_counts_at_its_end_and_fails_them_too() -> None:
     task = web(spec=msgspec.structs.replace(SPEC, mode=Mode.BATCH, together=Together(("prep",))))
     waiting = web(
-        state=WorkloadState.STARTING, assignments=(), reason="waits until prep has completed successfully"
+        state=WorkloadState.STARTING,
+        assignments=(),
+        reason="waits until prep has completed successfully",
+        cause=Cause(CauseKind.WAITING, fields={"name": "prep"}),
     )
 
     def ends(neighbours: Neighbours) -> list[End | None]:
@@ -215,19 +219,19 @@ def test_a_task_that_others_wait_for_counts_at_its_end_and_fails_them_too() -> N
     assert ends(Neighbours({"prep"}, {"prep"})) == [None, End.FAILED]
 
 
-@pytest.mark.parametrize(
-    ("replica", "refuses", "well_s"),
-    [({}, False, 0), ({}, True, 20), ({"healthy": True}, True, 0), ({"restarts": 1}, False, 60)],
-)
-def test_a_version_that_may_soon_die_is_watched_beyond_its_update(replica, refuses, well_s) -> None:
+@pytest.mark.parametrize(("replica", "well_s"), [({}, 0), ({"healthy": True}, 0), ({"restarts": 1}, 60)])
+def test_a_version_that_may_soon_die_is_watched_beyond_its_update(replica, well_s) -> None:
     spec = msgspec.structs.replace(SPEC, app="shop")
     item = msgspec.structs.replace(exchanged(Phase.SETTLED, 2), spec=spec, assignments=here(**replica))
-    status = with_doubts(change_status(change(Change.UPDATE, 2), item), item, lambda: refuses)
+    status = with_doubts(change_status(change(Change.UPDATE, 2), item), item)
     assert (status.end, status.well_s) == (End.THROUGH, well_s)
 
 
 def test_a_version_that_went_back_with_another_leads_to_that_one() -> None:
-    update = UpdateView(Phase.SETTLED, 1, 1, 1, 0, failed=2, reason="migrate failed: exit code 1")
+    cause = Cause(CauseKind.BLOCKED, fields={"name": "migrate"})
+    update = UpdateView(
+        Phase.SETTLED, 1, 1, 1, 0, failed=2, reason="migrate failed: exit code 1", cause=cause
+    )
     item, told = web(update=update, spec=msgspec.structs.replace(SPEC, app="shop")), change(Change.UPDATE, 2)
     assert failure(told, item, change_status(told, item)).next.startswith("stratoswarm why shop/migrate;")
 

@@ -414,7 +414,7 @@ def test_a_wait_longer_than_patience_is_a_refusal():
     "oddity",
     [
         challenge(cluster_id="cd" * 16),
-        challenge(protocol=99),
+        challenge(newest=1),
         Received(Goodbye("shutdown"), 0),
         Garbled("no message"),
     ],

@@ -19,9 +19,7 @@ from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.pasted_file import translate
 from swarmlet.model.pasted_file import PastedFile
-from swarmlet.model.spec import File, Mode
-from swarmlet.model.states import WorkloadState
-from swarmlet.model.workload import Kind, WorkloadSpec
+from swarmlet.model.spec import File
 
 WEB = "services: {web: {image: web, %s}}\n"
 
@@ -174,19 +172,9 @@ def test_pods_that_are_spread_without_a_choice_get_a_warning(nodes, replicas, op
     assert ("--together" in str(bundle)) is is_told
 
 
-@pytest.mark.parametrize(
-    ("keys", "deployed", "mode"),
-    [
-        ("ports: ['80:80']", "", "service"),
-        ("ports: ['80:80']", "running", "batch"),
-        ("ports: ['80:80']", "stopped", "service"),
-        ("init: true", "", "batch"),
-    ],
-)
-def test_a_server_that_may_not_restart_is_no_task_unless_it_runs_as_one(keys, deployed, mode) -> None:
+@pytest.mark.parametrize(("keys", "mode"), [("ports: ['80:80']", "service"), ("init: true", "batch")])
+def test_a_server_that_may_not_restart_is_no_task(keys, mode) -> None:
     cluster, text = EmptyCluster(), "name: shop\n" + WEB % f"restart: 'no', {keys}"
-    spec = WorkloadSpec(name="web", kind=Kind.CONTAINER, app="shop", mode=Mode.BATCH)
-    cluster.all_workloads = [SimpleNamespace(spec=spec, state=WorkloadState(deployed))] if deployed else []
     bundle = load(
         Files(["compose.yaml"], {"compose.yaml": text.encode()}, Texts({})), {}, cluster, LoadOptions()
     )

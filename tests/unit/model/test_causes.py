@@ -1,15 +1,12 @@
-"""The cause that today's agent reports is the one that is read from the same sentence of an older agent."""
+"""An agent reports the cause of each failure as data."""
 
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 from msgspec.structs import replace
-from swarmlet.model.old_reasons import read_cause
 
 from swarmlet.errors import Code, error
-from swarmlet.model.causes import Cause, CauseKind, cause_of, of_error, without_output, without_retry
+from swarmlet.model.causes import Cause, cause_of, of_error, without_output, without_retry
 from swarmlet.model.spec import Step
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.workloads.exit_reasons import Exit
@@ -32,12 +29,10 @@ LIVES = {
 
 @pytest.mark.parametrize("steps", [(), (Step(name="migrate", command=("true",)),)])
 @pytest.mark.parametrize("life", LIVES)
-def test_an_older_agent_is_understood_as_a_new_one_is(life: str, steps) -> None:
+def test_each_failure_has_its_cause(life: str, steps) -> None:
     seen = drive(running(restart=RestartPolicy.ALWAYS, before=steps), *LIVES[life])[0].observation()
-    cause, read = cause_of(seen), read_cause(seen.reason)
+    cause = cause_of(seen)
     assert cause.kind == life.partition(",")[0]
-    assert replace(read, fields={}) == replace(cause, fields={})
-    assert read.fields.items() <= cause.fields.items()
     assert "again" not in without_retry(seen)
     assert "no response" not in without_output(seen.reason, cause)
 
@@ -45,30 +40,3 @@ def test_an_older_agent_is_understood_as_a_new_one_is(life: str, steps) -> None:
 def test_a_cause_does_not_depend_on_the_wording_of_its_reason() -> None:
     seen = replace(running().observation(), reason="health check failed", cause=Cause())
     assert cause_of(seen).kind == ""
-
-
-@pytest.mark.parametrize(
-    ("code", "fields"),
-    [
-        (Code.IMAGE_NOT_FOUND, {"image": "registry.example/web:2"}),
-        (Code.OVER_LIMIT, {"key": "SWARM_MAX_MEMORY"}),
-        (Code.OTHER_PROCESSOR, {"made_for": "arm64", "processor": "amd64"}),
-        (Code.VOLUME_LOST, {"volume": "db/data"}),
-    ],
-)
-def test_the_fields_that_advice_needs_are_read_from_old_errors(code: str, fields: dict[str, str]) -> None:
-    assert read_cause(f"{error(code, **fields)}; is tried again in 4 s") == Cause(
-        CauseKind.ERROR, code, fields, retry_s=4
-    )
-
-
-@given(
-    st.lists(
-        st.sampled_from(
-            ["step a (1 of 2)", " failed: ", "; in ", "SWL-502: ", " runs", "; starts again in 9 s"]
-        )
-        | st.text()
-    )
-)
-def test_any_sentence_has_a_cause(parts: list[str]) -> None:
-    assert isinstance(read_cause("".join(parts)), Cause)

@@ -9,7 +9,6 @@ import json
 import os
 import random
 import socket
-import stat
 import subprocess
 import tarfile
 from collections.abc import Callable, Iterable
@@ -25,7 +24,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.transfer import archive, archive_checksum, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
 from swarmlet.transfer.listing import trees_of
-from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Have, Tree, digest_of, packed
+from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Tree, digest_of, packed
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging, listing_name, staging
@@ -289,18 +288,6 @@ def test_what_a_disk_does_not_keep_is_counted(tmp_path: Path) -> None:
         "the device file of 2 files, such as 'disk'",
     )
     assert sorted(path.name for path in (tmp_path / "copy").iterdir()) == ["a", "b", "c"]
-
-
-def test_a_receiver_of_an_earlier_version_gets_whole_files_and_only_kinds_that_it_knows(
-    volume: Path, tmp_path: Path, monkeypatch
-) -> None:
-    os.mknod(volume / "socket", stat.S_IFSOCK | 0o600)
-    (volume / "same socket").hardlink_to(volume / "socket")
-    monkeypatch.setattr(Staging, "have", lambda _: Have(b""))
-    send(tmp_path / "staged", directory_items(str(volume)))
-    unpack(tmp_path / "staged", tmp_path / "copy")
-    assert (tmp_path / "copy/holes").read_bytes() == (volume / "holes").read_bytes()
-    assert not list((tmp_path / "copy").glob("*socket"))
 
 
 def crafted(path: Path, tree: str, *parts: Entry | bytes) -> None:

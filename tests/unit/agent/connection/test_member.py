@@ -18,7 +18,6 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.clock import SystemClock
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link import messages as m
-from swarmlet.link import network_messages as net
 from swarmlet.link import stream_messages
 from swarmlet.link.engine import Link
 from swarmlet.link.events import Lease
@@ -29,7 +28,6 @@ from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Kind, Observation, WorkloadSpec
 from tests.fakes.scripted import Scripted
 from tests.fakes.workloads import Idle
-from tests.unit.workloads.test_supervisor import play
 
 PROFILE = Profile("pi", Hardware(), Capabilities(), Classification("Edge", (), ""))
 
@@ -189,36 +187,6 @@ def test_observations_go_out_as_they_come_and_again_after_a_reconnect():
     assert second.observations == (seen(2, 2),)
     assert third.observations == (seen(2), seen(2, 2))
     assert hello.observed == (seen(2), seen(2, 2))
-
-
-def test_a_coordinator_that_knows_no_names_hears_of_none_and_the_table_is_cleared(tmp_path):
-    def welcome(guest, hello):
-        coordinator.link.engine.admit(guest.conn, guest.uid, coordinator.heartbeat_ms, coordinator.lease_ms)
-        coordinator.say(
-            guest, m.Welcome(hello.name, coordinator.settings(), coordinator.time_ms(), network=True)
-        )
-        coordinator.say(guest, net.NetworkRows({"w": net.Member("w", "shop"), "b": net.Neighbour("b", ())}))
-
-    async def act(scene):
-        network = scene.supervisor.network
-        async with coordinator.running(), member_of(coordinator, scene.supervisor):
-            assert await coordinator.hear(net.NetworkReport) == net.NetworkReport("w")
-            assert (coordinator.heard(net.NetworkHello), bool(network.stored)) == (
-                [net.NetworkHello(("b",))],
-                True,
-            )
-            coordinator.answers[m.Hello] = coordinator.welcome
-            coordinator.close(coordinator.guests[0])
-            await coordinator.until(lambda: not network.stored, "the table to be cleared")
-            # What the node had to say about its table would come before this answer.
-            coordinator.say(coordinator.guests[-1], m.Desired(99, 98, full=False, assignments=()))
-            await coordinator.hear(m.Resync)
-            assert [type(message) for message in coordinator.guests[-1].said] == [m.Hello, m.Resync]
-            assert network.get().table.members == network.get().table.neighbours == {}
-
-    coordinator = Scripted(lease_ms=60_000)
-    coordinator.answers[m.Hello] = welcome
-    play(tmp_path, act)
 
 
 def test_output_travels_within_its_credit():

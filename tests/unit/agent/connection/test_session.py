@@ -139,25 +139,25 @@ def test_a_member_is_greeted_in_order():
     assert drive.all(Ready) == [Ready("garden", SETTINGS)]
 
 
-@pytest.mark.parametrize("event", [Garbled("x"), WELCOME, Desired(1, 0, True, ())])
+@pytest.mark.parametrize("event", [Garbled("x"), WELCOME, Desired(1, 0, True, (), part=1)])
 def test_what_comes_before_the_challenge_ends_the_session(event):
     drive = Drive().feed(Opened(), event)
     assert drive.end.outcome is Outcome.LOST
     assert drive.all(Hangup)
 
 
-def test_another_cluster_or_protocol_is_left():
-    for odd in (Challenge(PROTOCOL, "00" * 16, "x", NOW_MS, ""),):
-        assert Drive().feed(Opened(), odd).end.outcome is Outcome.LOST
+def test_another_cluster_is_left():
+    odd = Challenge(PROTOCOL, "00" * 16, "x", NOW_MS, "", PROTOCOL)
+    assert Drive().feed(Opened(), odd).end.outcome is Outcome.LOST
 
 
 def test_a_snapshot_in_parts_is_applied_once_and_whole():
     drive = ready().feed(
-        Desired(7, 0, True, (assignment(1),), more=True),
-        Desired(7, 0, True, (assignment(2),), more=True),
+        Desired(7, 0, True, (assignment(1),), more=True, part=1),
+        Desired(7, 0, True, (assignment(2),), more=True, part=2),
     )
     assert not drive.all(Apply)
-    drive.feed(Desired(7, 0, True, (assignment(3),)))
+    drive.feed(Desired(7, 0, True, (assignment(3),), part=3))
     applied = drive.all(Apply)[0].desired
     assert [one.assignment_id for one in applied.assignments] == ["a1", "a2", "a3"]
     assert not applied.more
@@ -165,21 +165,24 @@ def test_a_snapshot_in_parts_is_applied_once_and_whole():
 
 def test_parts_of_an_older_snapshot_are_forgotten():
     drive = ready().feed(
-        Desired(7, 0, True, (assignment(1),), more=True), Desired(8, 0, True, (assignment(2),))
+        Desired(7, 0, True, (assignment(1),), more=True, part=1),
+        Desired(8, 0, True, (assignment(2),), part=1),
     )
     assert [one.assignment_id for one in drive.all(Apply)[0].desired.assignments] == ["a2"]
 
 
 def test_a_snapshot_beyond_all_measure_ends_the_session():
-    part = Desired(7, 0, True, tuple(assignment(n) for n in range(MOST_ASSIGNMENTS // 2 + 1)), more=True)
-    assert ready().feed(part, part).end.reason == "protocol"
+    half = tuple(assignment(n) for n in range(MOST_ASSIGNMENTS // 2 + 1))
+    assert (
+        ready().feed(*(Desired(7, 0, True, half, more=True, part=n) for n in (1, 2))).end.reason == "protocol"
+    )
 
 
 def test_a_change_that_does_not_fit_asks_once_for_a_snapshot():
     drive = ready().feed(Desired(9, 8, False, ()), Applied(False, 3), Desired(10, 9, False, ()))
     assert drive.sent == [Resync(3)]
     assert len(drive.all(Apply)) == 1
-    drive.feed(Desired(10, 0, True, ()), Applied(True, 10), Desired(11, 10, False, ()))
+    drive.feed(Desired(10, 0, True, (), part=1), Applied(True, 10), Desired(11, 10, False, ()))
     assert len(drive.all(Apply)) == 3
 
 
@@ -257,7 +260,7 @@ def test_an_expired_certificate_is_renewed_and_nothing_else():
     drive = Drive(not_after_ms=NOW_MS).feed(Opened(), CHALLENGE)
     assert not drive.all(SayHello)
     assert drive.all(RequestRenewal)
-    drive.feed(Desired(1, 0, True, ()), Requested(b"csr"), RENEWED, Stored(True))
+    drive.feed(Desired(1, 0, True, (), part=1), Requested(b"csr"), RENEWED, Stored(True))
     assert not drive.all(Apply)
     assert drive.end.outcome is Outcome.RENEWED
 
@@ -415,8 +418,8 @@ EVENTS = st.sampled_from(
                 WELCOME,
                 RENEWED,
                 HELLO,
-                Desired(1, 0, True, (assignment(1),), more=True),
-                Desired(1, 0, True, ()),
+                Desired(1, 0, True, (assignment(1),), more=True, part=1),
+                Desired(1, 0, True, (), part=1),
                 Desired(2, 1, False, ()),
                 ObservedAck((("a1", 1, 1), ("zz", 9, 9))),
                 Refused("SWL-207"),
@@ -457,7 +460,7 @@ def test_no_sequence_of_events_breaks_the_law(events, expired):
 
 def test_what_cannot_be_read_is_reported_until_it_was_taken():
     odd = Observation("s", 5, 77, AssignmentState.FAILED, 77, "too old")
-    drive = ready().feed(Received(Desired(1, 0, True, ()), (odd,)))
+    drive = ready().feed(Received(Desired(1, 0, True, (), part=1), (odd,)))
     assert drive.all(Apply)
     assert drive.all(Flush)
     drive.feed(Observations(()), Observations(()))

@@ -120,7 +120,7 @@ async def test_the_audit_log_is_shown_before_its_chain_is_checked(
         assert await call(admin, "audit", "--limit", "1") == Exit.DONE
         printed = capsys.readouterr()
         assert "init-cluster" in printed.out
-        assert printed.err == "the audit log is intact\nthe audit chain is intact\n"
+        assert printed.err == "the audit log is intact\n"
         assert await call(admin, "audit", "--limit", "1", "-o", "json") == Exit.DONE
     assert set(json.loads(capsys.readouterr().out)) == {"apiVersion", "items", "intact", "broken"}
 

@@ -320,24 +320,26 @@ def test_files_of_variables_are_chosen_as_compose_does(folder: Path, monkeypatch
     "keys",
     [
         "sysctls: {net.ipv4.ip_forward: 1, vm.swappiness: 1}",
-        "depends_on: [debug, nobody, web]",
+        "depends_on: [debug]",
         "depends_on: {db: {condition: ready}}",
-        "hostname: not a name, working_dir: here, shm_size: much, init: perhaps, pids_limit: many",
-        "extra_hosts: [nas], ulimits: {nofile: many}, tty: 1",
+        "working_dir: here",
+        "extra_hosts: [nas]",
+    ],
+)
+def test_a_value_that_cannot_be_kept_is_refused_by_its_key(folder: Path, keys: str) -> None:
+    others = "db: {image: db}, debug: {image: a, profiles: [debug]}"
+    write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, {others}}}")
+    assert f"services.web.{keys.partition(':')[0]}" in refused("compose.yaml")
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
         "container_name: _web, links: ['db:the db'], networks: {default: {aliases: ['*.example.com']}}",
-        "deploy: {restart_policy: {delay: '5'}, resources: {limits: {pids: 99999999}}}",
         "network_mode: none, ports: ['8080:80']",
     ],
 )
-def test_what_the_first_release_left_out_stops_no_deployment(
-    folder: Path, capsys: pytest.CaptureFixture[str], keys: str
-) -> None:
-    others = "db: {image: db}, debug: {image: a, profiles: [debug]}"
-    write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, {others}}}")
-    web = asked()["web"]
-    assert web.together
-    assert tuple(web.together.after) == web.together.restart_with  # those of links
-    assert (web.container and web.container.sysctls) == {}
+def test_names_and_ports_that_lead_nowhere_are_ignored(folder: Path, capsys, keys: str) -> None:
+    write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, db: {{image: db}}}}")
+    assert asked()["web"].together
     assert "is ignored: " in capsys.readouterr().err
-    write(folder, compose__override__yaml="services: {web: {privileged: true}}")
-    assert "--without privileged" in refused("compose.yaml")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -32,10 +31,6 @@ AS_JSON = {
 
 class EmptyCluster(FakeApi):
     def get(self, kind: type, path: str, **_query: str) -> object:
-        if path == "/v1/cluster":
-            return SimpleNamespace(version="0.3.0")
-        if path == "/v1/coordinators":
-            return kind(items=(), bears=0)
         assert path in {"/v1/nodes", "/v1/workloads", "/v1/secrets"} or path.endswith("/objects")
         return kind(items=())
 

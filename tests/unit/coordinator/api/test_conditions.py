@@ -75,17 +75,15 @@ async def shown(client: Client) -> tuple[list[str], list[str]]:
     return [row["condition"] or row["state"] for row in rows], await summaries(client)
 
 
-@pytest.mark.parametrize("old_agent", [False, True])
 @pytest.mark.parametrize("period_s", [2, 30, 3600])
-async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, period_s, old_agent) -> None:
-    exited = {name: value for name, value in EXITED.items() if not (old_agent and name == "cause")}
+async def test_a_crash_loop_is_a_problem_between_its_exits_too(tmp_path, later, period_s) -> None:
     async with cluster(tmp_path) as client:
         (key,) = await started(client, {**SERVICE, "name": "git"})
         for restarts in range(1, 6):
             later(period_s)
             if restarts > 3:
                 assert await shown(client) == (["restarting"], ["git keeps restarting"])
-            await observe(client, key, State.PREPARING, restarts=restarts, **exited)
+            await observe(client, key, State.PREPARING, restarts=restarts, **EXITED)
             await observe(client, key, State.PREPARING, restarts=restarts)
             assert not (await listed(client))[0]["detail"].endswith(": ")
             await observe(client, key, State.RUNNING, restarts=restarts)

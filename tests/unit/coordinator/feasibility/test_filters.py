@@ -179,40 +179,6 @@ def test_a_node_lends_its_limits_or_its_hardware_less_a_reserve(row, expected) -
     assert capacity_of(row)[:2] == expected
 
 
-@pytest.mark.parametrize(
-    ("limits", "beside", "asked", "reason"),
-    [
-        ({"memory_mb": 100.0}, [], Resources(), None),
-        (
-            {"memory_mb": 100.0},
-            [Resources()],
-            Resources(),
-            "all requested (the default without --memory), 0 of 100 MB free",
-        ),
-        ({"memory_mb": 100.0}, [Resources()], Resources(memory_mb=1), "1 MB requested, 0 of 100 MB free"),
-        (
-            {"cpu_cores": 1.0},
-            [Resources(cpu=0.5)],
-            Resources(),
-            "all requested (the default without --cpu), 0.5 of 1 free",
-        ),
-        ({"cpu_cores": 1.0}, [Resources()], Resources(cpu=0.1), "0.1 cores requested, 0 of 1 free"),
-        ({}, [Resources(), Resources()], Resources(), None),
-    ],
-)
-def test_who_asks_for_nothing_takes_all_that_an_owner_lends_where_the_agent_is_of_the_first_release(
-    limits, beside, asked, reason
-) -> None:
-    row, usage = node(limits=limits), Usage()
-    for one in beside:
-        usage = usage.plus(one)
-    refused = refuse(demand_of(workload(resources=asked).spec), row, facts_of(row), usage)
-    assert (refused.reason if refused else None) == reason
-    for one in beside:
-        usage = usage.minus(one)
-    assert usage == Usage()
-
-
 def crowd(limits: dict[str, float], kinds: list[Kind], asked: Kind) -> str:
     """Say why a node of today, with work that states no need, takes no more of it."""
     row, usage = node(limits=limits, capabilities=("docker",), profile=profile(engine="docker 27")), Usage()
@@ -329,13 +295,6 @@ def test_a_node_without_a_gpu_is_no_place_for_work_with_gpus_however_idle_it_is(
     """A daemon does not wait for a replica there."""
     asked = demand_of(workload(resources=Resources(gpus=1)).spec)
     assert barred(asked, facts_of(node())) == NodeRefusal("gpu", "the node has no GPU")
-
-
-def test_an_agent_of_the_first_release_is_given_no_work_with_gpus() -> None:
-    row = node(profile=profile(gpus=(T4,)), capabilities=("gpu",))
-    refused = refuse(demand_of(workload(resources=Resources(gpus=1)).spec), row, facts_of(row), Usage())
-    assert refused is not None
-    assert refused.reason == "the node's agent (0.1.0) does not support GPUs for workloads"
 
 
 def test_work_that_needs_no_gpu_would_rather_go_where_none_is() -> None:

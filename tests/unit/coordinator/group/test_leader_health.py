@@ -10,10 +10,8 @@ from hypothesis import strategies as st
 
 from swarmlet.coordinator.group.leader_health import (
     DISK_FULL,
-    NO_REPORT,
     PATIENCE_S,
     REST_S,
-    Handover,
     Hearing,
     Report,
     Rest,
@@ -67,10 +65,6 @@ def test_a_leader_with_few_nodes_hands_over_only_where_more_call(
 ) -> None:
     due = handover(Situation({2: WELL, 3: Report(wall_ms=1, callers=callers)}, heard_nodes=heard))
     assert (due and due.heir) == heir
-
-
-def test_an_older_version_can_take_the_lead() -> None:
-    assert handover(Situation({2: NO_REPORT}, DISK_FULL)) == Handover(DISK_FULL, 2)
 
 
 def test_the_leaders_time_counts_before_the_own_and_that_before_any_other() -> None:

@@ -6,7 +6,6 @@ import asyncio
 import json
 from typing import Any
 
-import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -194,25 +193,22 @@ async def test_a_pod_shows_the_init_container_that_runs_or_fails_and_how_its_pro
         assert row == "Init:Error 2"
 
 
-@pytest.mark.parametrize(("version", "address"), [("0.2.0", {}), ("0.3.0", {"clusterIP": "None"})])
-async def test_data_on_two_nodes_keeps_a_statefulset_alone_spread_and_all_say_so(
-    tmp_path, version, address
-) -> None:
+async def test_data_on_two_nodes_keeps_a_statefulset_alone_spread_and_all_say_so(tmp_path) -> None:
     in_container = {"runtimeClassName": None}
     db = workload("db", "StatefulSet", in_container, volumeMounts=[{"name": "data", "mountPath": "/data"}])
     db["spec"] |= {"replicas": 2, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
     db_name, web_name = (
-        thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}], **address})
+        thing("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}], "clusterIP": "None"})
         for name in ("db", "web")
     )
     async with kube_api(tmp_path) as kube:
         cluster = kube.far.parts.cluster
-        await kube.far.parts.join("first", version=version)
+        await kube.far.parts.join("first")
         await kube.create(db)
         await kube.send("GET", "Pod")  # a list of pods waits for new workloads
         for number, name in enumerate(("a", "b")):
             uid = await kube.far.parts.join(
-                name, profile=profile(name, engine="docker"), capabilities=("docker",), version=version
+                name, profile=profile(name, engine="docker"), capabilities=("docker",)
             )
             cluster.put_agent(uid, AGENT)
             node = cluster.nodes[uid]

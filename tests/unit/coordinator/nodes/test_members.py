@@ -364,8 +364,8 @@ async def test_a_member_that_comes_back_as_it_was_costs_no_write(tmp_path) -> No
         before = one.parts.store.stats()["commands"]
         await one.connect(uid)
         assert one.parts.store.stats()["commands"] == before
-        await one.connect(uid, version="0.2.0")
-        assert one.parts.cluster.nodes[uid].version == "0.2.0"
+        await one.connect(uid, version="0.5.9")
+        assert one.parts.cluster.nodes[uid].version == "0.5.9"
 
 
 async def test_a_node_has_one_voice(tmp_path) -> None:
@@ -625,15 +625,19 @@ async def test_a_member_of_another_protocol_version_is_told_and_the_admin_sees_w
     async with cluster(tmp_path) as one:
         uid = await one.parts.join("pi")
         conn = one.open(uid)
-        one.say(conn, greeting(protocol=2))
+        one.say(conn, greeting(protocol=99, version="9.0.0"))
         refused = await one.hears(conn, m.Refused)
-        assert (refused.code, refused.detail["theirs"], refused.detail["ours"]) == ("SWL-208", "1", "2")
+        assert (refused.code, refused.detail["theirs"], refused.detail["ours"]) == (
+            "SWL-208",
+            __version__,
+            "9.0.0",
+        )
         assert one.wire.closed == {conn: "protocol-version"}
         assert one.said(conn, m.Welcome) == []
         one.close(conn, "protocol-version")
         one.leases.changed(uid, "lost", 15_000)
         await one.parts.until(lambda: one.parts.cluster.nodes[uid].state is NodeState.DOWN)
-        assert "protocol version 2, and the coordinator uses 1" in one.parts.cluster.nodes[uid].state_reason
+        assert "9.0.0" in one.parts.cluster.nodes[uid].state_reason
 
 
 async def test_two_devices_with_one_identity_are_seen_and_recorded_once(tmp_path) -> None:

@@ -12,7 +12,6 @@ from swarmlet.coordinator.control import notifications
 from swarmlet.coordinator.control.notification_loop import NotificationLoop
 from swarmlet.coordinator.notifications import messages
 from swarmlet.coordinator.notifications.delivery import Outcome
-from swarmlet.coordinator.store.commands import Notice, RecordNotices
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.membership import NodeState
 from swarmlet.model.notes import Note
@@ -248,18 +247,6 @@ async def test_a_broken_domain_is_one_message_and_not_over_while_its_node_is_dow
         assert await home.titles(200) == ["pi is down"]
         await turn(client, [pi], NodeState.READY)
         assert await home.titles(200) == ["Resolved: pi is down"]
-
-
-async def test_a_notice_that_an_older_version_stored_under_another_key_causes_no_new_message(opened) -> None:
-    async with opened() as (home, client):
-        await client.parts.join("pi")
-        await started(client, {**SERVICE, "name": "wiki", "domains": [{"name": "wiki.example.com"}]})
-        old = Notice(
-            "address:1:ab", "wiki cannot be reached", 0, {"address:1:ab": ("wiki", "work-unreachable")}
-        )
-        await client.parts.apply(RecordNotices, notices=(old,))
-        home.restart()
-        assert await home.titles(400) == []
 
 
 async def test_services_that_their_node_interrupts_one_by_one_are_one_message(opened) -> None:

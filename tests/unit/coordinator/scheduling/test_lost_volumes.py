@@ -15,7 +15,7 @@ from swarmlet.model.spec import Mode, Together, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import MOST, Kept
 from swarmlet.model.workload import Kind
-from tests.fakes.fleet import Fleet
+from tests.fakes.fleet import Fleet, trouble
 from tests.fakes.records import AGENT, node, profile
 
 DATA = {"volumes": (Volume("data", "/data"),)}
@@ -134,7 +134,7 @@ def test_a_replica_that_runs_goes_on_and_says_so_and_its_next_start_waits(mode) 
     fleet.run(30)
     assert ("a", 1) in fleet.serving()
     assert "w/data is not on a any more" in current_status(fleet.cluster, fleet["w"]).reason
-    fleet.trouble["a"] = "SWL-589: the volume w/data is not on this node any more"
+    fleet.trouble["a"] = trouble("SWL-589: the volume w/data is not on this node any more", volume="w/data")
     fleet.power("a", on=False)
     fleet.power("a", on=True)
     fleet.run(10)

@@ -48,14 +48,6 @@ def decide(nodes, assignments, **given) -> Plan:
     return plan(made, made.take_dirty_workloads(), GONE)
 
 
-def test_only_a_node_whose_agent_knows_schedules_gets_one() -> None:
-    made = ClusterState(CLUSTER)
-    made.load([node("a"), node("b")], [backup()], [])
-    made.put_agent("uid-b", AGENT)
-    (placed,) = plan(made, made.take_dirty_workloads(), GONE).place
-    assert placed.node_uid == "uid-b"
-
-
 @pytest.mark.parametrize(
     ("state", "policy", "moves"),
     [

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import subprocess
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -86,7 +87,7 @@ class EarlierCoordinator:
 async def test_the_writer_refuses_a_newer_command_while_a_coordinator_is_older(monkeypatch) -> None:
     monkeypatch.setattr(state_writer, "find_format", lambda one: formats.find_format(one, {"SetApiPort": 22}))
     async with asyncio.TaskGroup() as tasks:
-        writer = StateWriter(None, None, tasks, group=EarlierCoordinator())  # it reaches no store
+        writer = StateWriter(Mock(), None, tasks, group=EarlierCoordinator())
         with pytest.raises(SwarmletError, match="two") as refusal:
             await writer.apply(SetApiPort(at_ms=1, actor="root", address=""))
     assert refusal.value.code == "SWL-736"

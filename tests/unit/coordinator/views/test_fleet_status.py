@@ -23,7 +23,7 @@ from swarmlet.model.runs import MOST_RUNS, Ran, last_runs
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import Resources
-from tests.fakes.fleet import CRASHES, Fleet
+from tests.fakes.fleet import CRASHES, Fleet, trouble
 from tests.fakes.records import assignment
 from tests.unit.coordinator.scheduling.test_lost_volumes import DATA, KEPT, keep, set_up_anew, with_data
 
@@ -116,7 +116,7 @@ def test_an_updated_replica_still_counts_when_its_node_goes_offline() -> None:
 def test_an_offline_node_does_not_hide_why_a_replica_on_another_node_is_not_running() -> None:
     fleet = daemon()
     fleet.power("c", on=False)
-    fleet.trouble["b"] = "SWL-508: the process could not be started"
+    fleet.trouble["b"] = trouble("SWL-508: the process could not be started")
     fleet.update(command=("serve", "2"))
     fleet.run(30)
     for said in (progress(fleet).said, ps(fleet.cluster)["WHY"]):
@@ -167,7 +167,7 @@ def test_a_failed_update_names_the_offline_nodes_that_still_have_it(offline, rem
 
 def test_a_flapping_node_neither_hides_a_stuck_replica_nor_resets_its_time() -> None:
     fleet = Fleet()
-    fleet.trouble["a"] = "fetching files"
+    fleet.trouble["a"] = trouble("fetching files")
     fleet.start(mode=Mode.DAEMON)
     fleet.run(5)
     fleet.wait(600)
@@ -182,7 +182,7 @@ def test_a_flapping_node_neither_hides_a_stuck_replica_nor_resets_its_time() -> 
 @pytest.mark.parametrize("mode", [Mode.DAEMON, Mode.SERVICE])
 def test_a_replica_whose_start_keeps_failing_is_a_problem_within_a_minute(mode) -> None:
     fleet = Fleet("a")
-    fleet.trouble["a"] = "SWL-508: the process could not be started; is tried again in 16 s"
+    fleet.trouble["a"] = trouble("SWL-508: the process could not be started", 16)
     fleet.start(mode=mode)
     fleet.run(5)
     assert symptoms(fleet) == []

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from swarmlet.manifests.kubernetes.convert import convert_all, deployment
-from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import Key, key_of
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.model.network_spec import MOST_SERVICE_PORTS, MOST_SERVICES, PodNetwork, Service, ServicePort
@@ -18,7 +17,6 @@ from swarmlet.model.workload import Resources
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
 
-EARLIER = Deployed(versions=["0.2.0"])
 HEADLESS = service("web", spec="clusterIP: None")
 CONFIG = made("ConfigMap", "conf", "data: {LEVEL: info, run.sh: 'echo hi'}")
 SECRET = made("Secret", "db", "data: {PASSWORD: c2VjcmV0}, stringData: {empty: ''}")
@@ -199,20 +197,10 @@ def test_workloads_that_mount_one_claim_have_one_volume() -> None:
 # ---- Services
 
 
-def test_beside_an_old_agent_a_service_of_the_default_type_lets_its_namespace_run_together() -> None:
-    others = (workload("db"), service("store", selects="db"))
-    names = only(*others, deployed=EARLIER).together.names
-    assert names == ("store", "store.shop", "store.shop.svc", "store.shop.svc.cluster.local")
-    assert only(workload(), *others, deployed=EARLIER).together == Together()
-
-
-def test_beside_an_old_agent_a_published_service_lets_pods_spread_unless_another_one_names_it() -> None:
+def test_a_published_service_lets_pods_spread() -> None:
     published = service("web", "{port: 8080, targetPort: 80}", "type: LoadBalancer")
-    web = only(workload(), published, workload("other"), deployed=EARLIER)
+    web = only(workload(), published, workload("other"))
     assert (bool(web.together), web.ports) == (False, (Port(80, 8080),))
-    assert only(
-        workload(), published, workload("other", "args: ['http://web:8080']"), deployed=EARLIER
-    ).together
     assert 30000 <= only(workload(), service("web", spec="type: NodePort")).ports[0].publish < 32768
 
 
@@ -222,8 +210,6 @@ def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
     assert not only(web, HEADLESS, namespace).together
     assert only(web, service("web"), namespace, together=True).together
     assert not only(web | made("Deployment", "web", annotations), together=True).together
-    warned = warnings(service("web"), web, namespace, deployed=EARLIER)
-    assert "the name web does not resolve: Deployment web is spread" in warned
 
 
 @pytest.mark.parametrize(
@@ -238,11 +224,12 @@ def test_a_workload_outranks_the_option_and_that_the_namespace() -> None:
         ),
     ],
 )
-def test_variables_get_the_target_port_only_beside_an_old_agent(written: str, given: str) -> None:
+def test_variables_get_the_target_port_only_of_a_service_with_udp(written: str, given: str) -> None:
     others = (workload("mail"), service("mail", "{port: 80, targetPort: 8080}"))
     web = workload(container=f"env: [{{name: A, value: '{written}'}}]")
-    assert only(web, *others, deployed=EARLIER).env == {"A": given}
-    assert "at mail:8080, not at mail:80" in warnings(*reversed(others), deployed=EARLIER)
+    with_udp = (workload("mail"), service("mail", "{port: 80, targetPort: 8080, protocol: UDP}"))
+    assert only(web, *with_udp).env == {"A": given}
+    assert "at mail:8080, not at mail:80" in warnings(*reversed(with_udp))
     assert (only(web, *others).env, warnings(*reversed(others))) == ({"A": written}, "")
 
 
@@ -319,11 +306,10 @@ def test_without_service_links_the_variables_of_a_service_stay_as_they_are_writt
 
 def test_names_that_will_not_be_found_get_a_warning() -> None:
     db = (workload("db"), service("db"))
-    for web, words in (
-        (workload(container="args: [db.other.svc]"), "db.other.svc does not resolve"),
-        (workload(container="args: [db]", kind="DaemonSet"), "DaemonSet web runs on every node"),
+    for web in (
+        workload(container="args: [db.other.svc]"),
+        workload(container="args: [db]", kind="DaemonSet"),
     ):
-        assert words in warnings(web, *db, deployed=EARLIER)
         assert "does not resolve" not in warnings(web, *db)
     assert "uses the host network" in warnings(workload("web", "args: [db]", "hostNetwork: true"), *db)
     process = workload("web", "args: [db]", "runtimeClassName: swarmlet-process")

@@ -8,9 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.manifests.kubernetes.deployed import Deployed
 from swarmlet.manifests.kubernetes.names import key_of
-from swarmlet.manifests.validation import workload_spec
 from swarmlet.model.network_spec import Domain, Upstream
 from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
 
@@ -215,15 +213,6 @@ def test_without_holds_for_the_ingress_that_was_deployed_with_it() -> None:
     assert domains(ingress(), without=["Ingress"]) == []
     assert domains(ingress(), own_without={key: ["Ingress"]}) == []
     assert domains(ingress(), without=["Ingress"], own_without={key: []}) == [PLAIN]
-
-
-def test_a_program_of_the_last_release_refuses_ingresses_and_ends_no_domain() -> None:
-    old = Deployed(versions=["0.2.0"])
-    (refusal,) = converted(ingress(), WEB, SERVICE, deployed=old).refusals
-    assert ("0.3.0" in refusal.text, refusal.offered) == (True, "Ingress")
-    assert domains(ingress(), deployed=old) == []
-    running = workload_spec(converted(WEB, SERVICE, ingress()).workloads[0], "0" * 16, "shop")
-    assert domains(ingress(), deployed=Deployed([running], versions=["0.2.0"])) == [PLAIN]
 
 
 def test_too_many_domains_for_a_pod_are_refused_on_both_sides() -> None:

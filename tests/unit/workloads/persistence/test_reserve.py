@@ -124,15 +124,6 @@ def test_after_the_first_all_that_fits_is_written_in_place(tmp_path: Path) -> No
     assert Journal(str(tmp_path)).load() == (long, None)
 
 
-def test_an_agent_that_ends_leaves_its_state_where_an_older_one_finds_it(tmp_path: Path) -> None:
-    journal = Journal(str(tmp_path))
-    for n in range(7, 10):
-        journal.save(replace(STATE, generation=n))
-    journal.settle()
-    Reserve(str(tmp_path)).drop()
-    assert Journal(str(tmp_path)).load() == (replace(STATE, generation=9), None)
-
-
 def test_when_nothing_written_in_place_is_whole_no_older_state_takes_its_place(tmp_path: Path) -> None:
     journal = Journal(str(tmp_path))
     for n in range(7, 10):

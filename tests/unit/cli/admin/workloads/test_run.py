@@ -16,6 +16,7 @@ from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.wait import not_started, places
 from swarmlet.errors import Exit, SwarmletError, error
+from swarmlet.model.causes import Cause, of_error
 from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
 
@@ -50,8 +51,11 @@ def call(item: WorkloadView, *words: str) -> int:
     return int(args.run(args, Coordinator(item), Renderer(color=False, quiet=True)))
 
 
-def failed(reason: str, exit_code: int | None) -> WorkloadView:
-    one = msgspec.structs.replace(HERE, state=AssignmentState.FAILED, reason=reason, exit_code=exit_code)
+def failed(reason: str | SwarmletError, exit_code: int | None) -> WorkloadView:
+    cause = of_error(reason) if isinstance(reason, SwarmletError) else Cause()
+    one = msgspec.structs.replace(
+        HERE, state=AssignmentState.FAILED, reason=str(reason), cause=cause, exit_code=exit_code
+    )
     return msgspec.structs.replace(
         RUNNING,
         state=WorkloadState.FAILED,
@@ -64,7 +68,7 @@ def failed(reason: str, exit_code: int | None) -> WorkloadView:
 def test_a_missing_command_is_the_catalogues_error_with_the_name_on_stdout(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    item = failed("SWL-501: the command /no/such does not exist on the node pi", None)
+    item = failed(error("SWL-501", command="/no/such", node="pi"), None)
     with pytest.raises(SwarmletError) as caught:
         call(item, "run", "--wait", "-q", "--", "/no/such")
     failure = caught.value
@@ -76,7 +80,7 @@ def test_a_missing_command_is_the_catalogues_error_with_the_name_on_stdout(
 
 
 def test_a_command_line_given_as_one_word_is_told_as_one_that_works() -> None:
-    item = failed("SWL-501: the command sleep 1; echo it does not exist on the node pi", None)
+    item = failed(error("SWL-501", command="sleep 1; echo it", node="pi"), None)
     item = msgspec.structs.replace(
         item, spec=msgspec.structs.replace(item.spec, command=("sleep 1; echo it",))
     )
@@ -94,7 +98,7 @@ def test_a_command_line_given_as_one_word_is_told_as_one_that_works() -> None:
     ],
 )
 def test_what_helps_names_what_the_node_named(refusal: SwarmletError, helps: str) -> None:
-    failure = not_started(failed(str(refusal), None))
+    failure = not_started(failed(refusal, None))
     assert failure is not None
     assert helps in failure.next
     assert "{" not in failure.next

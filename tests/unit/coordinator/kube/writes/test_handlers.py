@@ -280,8 +280,8 @@ def folder() -> list[dict[str, Any]]:
     return list(map(applied, manifests))
 
 
-async def join_engine(kube: Kube, version: str = "0.3.0") -> None:
-    given = {"profile": profile("pi", engine="docker"), "capabilities": ("docker",), "version": version}
+async def join_engine(kube: Kube) -> None:
+    given = {"profile": profile("pi", engine="docker"), "capabilities": ("docker",)}
     node = await kube.far.parts.join("pi", **given)
     kube.far.parts.cluster.put_agent(node, AGENT)
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 
 from swarmlet.coordinator.kube import empty_services
 from swarmlet.model.network_spec import ServicePort
 from swarmlet.model.workload import for_node
 from tests.unit.coordinator.kube.writes.test_handlers import (
-    Kube,
     _no_pause,  # noqa: F401 - a fixture
     join_engine,
     kube_api,
@@ -28,12 +26,6 @@ def service(name: str = "front", port: int = 80) -> dict[str, Any]:
     return thing(
         "Service", name, spec={"selector": {"app": "web"}, "ports": [{"port": port, "targetPort": 8080}]}
     )
-
-
-def update_agents(kube: Kube) -> None:
-    cluster = kube.far.parts.cluster
-    for node in [*cluster.nodes.values()]:
-        cluster.put_node(replace(node, version="0.3.0"))
 
 
 @pytest.mark.parametrize("fields", [{}, {"together": {}}], ids=["spread", "together"])
@@ -59,30 +51,6 @@ async def test_a_service_of_a_workload_without_names_says_that_it_is_not_found(t
     async with kube_api(tmp_path) as kube:
         await kube.admin_api("deployments", {"app": "shop", "workloads": [WEB | {"names": []}]})
         assert "the name front does not resolve" in (await kube.create(service())).warnings
-
-
-async def test_the_names_that_a_service_gave_beside_an_old_agent_go_with_it(tmp_path) -> None:
-    async with kube_api(tmp_path) as kube:
-        await join_engine(kube, "0.2.0")
-        await kube.admin_api("deployments", {"app": "shop", "workloads": [WEB | {"together": {}}]})
-        before = kube.spec()
-        await kube.create(service())
-        assert "front" in kube.spec().together.names
-        update_agents(kube)
-        await kube.ok("DELETE", "Service/front")
-        assert kube.spec() == before
-
-
-async def test_a_new_pod_finds_the_ports_of_services_that_are_older_than_service_addresses(tmp_path) -> None:
-    async with kube_api(tmp_path) as kube:
-        await join_engine(kube, "0.2.0")
-        await kube.create(service(), workload(pod=IN_CONTAINER))
-        before = kube.spec()
-        update_agents(kube)
-        await kube.create(workload("caller", pod=IN_CONTAINER, args=["ask", "front:80"]))
-        assert kube.spec("caller").command == ("ask", "front:80")
-        assert kube.spec().pod.services[0].ports == (ServicePort(80, 8080),)
-        assert for_node(kube.spec()) == for_node(before)
 
 
 def listening(number: int, name: str = "http") -> dict[str, Any]:

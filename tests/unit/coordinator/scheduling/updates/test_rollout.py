@@ -15,7 +15,7 @@ from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Condition, HealthCheck, Mode, Together, Volume
 from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.workload import Kind, Resources
-from tests.fakes.fleet import CRASHES, SICK, Fleet
+from tests.fakes.fleet import CRASHES, SICK, Fleet, trouble
 
 DATA = (Volume("data", "/data"),)
 NOWHERE = ("name==nowhere",)
@@ -237,9 +237,7 @@ def test_boots_of_a_node_are_no_crashes_of_the_version() -> None:
 
 def test_an_engine_that_is_down_does_not_count_against_the_version() -> None:
     fleet = running("a", **CONTAINER, volumes=DATA)
-    fleet.trouble["a"] = (
-        "SWL-503: no container engine is available on this node: it is off; is tried again in 4 s"
-    )
+    fleet.trouble["a"] = trouble("SWL-503: no container engine is available on this node: it is off", 4)
     fleet.update(image="shop:2")
     fleet.run(20)
     fleet.wait(3600)
