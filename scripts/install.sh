@@ -125,7 +125,11 @@ wheel_of() { compgen -G "$PWD/wheels/swarmlet-*-${platforms[$1]}.whl"; }
 
 # Fills $work with the wheels to install and the signed agents.
 build() {
-  local name tools=$PWD/build/wheel-tools/bin key=${SWARMLET_SIGNING_KEY:-${XDG_CONFIG_HOME:-$HOME/.config}/swarmlet/signing-key.pem}
+  local name public tools=$PWD/build/wheel-tools/bin key=${SWARMLET_SIGNING_KEY:-${XDG_CONFIG_HOME:-$HOME/.config}/swarmlet/signing-key.pem}
+  public=$(image/sign.sh "$key")
+  if grep -qsx 'key .*' "$agents"/*.sig && ! grep -qx "key $public" "$agents"/*.sig; then
+    say "warning: $key did not sign the installed agents, so their nodes will refuse these as updates; SWARMLET_SIGNING_KEY names another key"
+  fi
   say 'compiling the native extension, which takes a few minutes the first time'
   scripts/wheel.sh "${platforms[$native]}"
   for name in "${wanted[@]}"; do [ "$name" = "$native" ] || scripts/wheel.sh "${platforms[$name]}"; done
@@ -133,7 +137,7 @@ build() {
   "$tools/pip" wheel --quiet --disable-pip-version-check --constraint requirements.lock --wheel-dir "$work/wheels" \
     "$(wheel_of "$native")[coordinator,client]" || fail "pip could not get Swarmlet's dependencies" "$retry"
   for name in "${wanted[@]}"; do
-    "$tools/python" wheels/agent/pack.py "$(wheel_of "$name")" "$work/agents/swarmlet-$name" ||
+    "$tools/python" wheels/agent/pack.py "$(wheel_of "$name")" "$work/agents/swarmlet-$name" "$public" ||
       fail "the agent for $name could not be packed" "$retry"
     image/sign.sh "$key" "$work/agents/swarmlet-$name" swarmlet "$version" "$name"
   done
@@ -161,6 +165,7 @@ report() {
   [[ :$PATH: = *":$prefix/bin:"* ]] || say "for the commands in this shell:  export PATH=\"$prefix/bin:\$PATH\""
   if [ -n "$is_update" ]; then
     say "next, if a cluster runs here:  ${sudo}stratoswarm down && ${sudo}stratoswarm up"
+    say "then, to update its nodes:  ${sudo}stratoswarm nodes update"
   else
     say "next:  ${sudo}stratoswarm up --at-boot"
   fi

@@ -49,7 +49,7 @@ def install(program: str, home: str | None, variables: dict[str, str], changes: 
         SwarmletError: ``SWL-333``; no place takes the program, or lets it run.
     """
     words = installation.installed_command(program)
-    if python_agent.is_running():
+    if installation.is_python_agent():
         beside = (place for place in places(home) if Path(sys.prefix).is_relative_to(place.commands.parent))
         python_agent.link_command(next(beside, places(home)[0]).commands, changes)
     if not installation.is_one_file():

@@ -10,18 +10,10 @@ import contextlib
 import os
 import sys
 from pathlib import Path
-from typing import Final
 
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.service import AGENT
-
-#: The folder in ``PREFIX/lib`` with one environment for each build.
-FOLDER: Final = "swarmlet-python"
-
-
-def is_running() -> bool:
-    """Return whether this program is such an agent."""
-    return Path(sys.prefix).parent.name == FOLDER
+from swarmlet.system.installation import PYTHON_AGENTS
 
 
 def link_command(commands: Path, changes: Changes) -> None:
@@ -35,7 +27,7 @@ def link_command(commands: Path, changes: Changes) -> None:
 
 def unlink_command(command: Path) -> bool:
     """Remove a command if it starts such an agent, and return whether it did."""
-    return FOLDER in command.resolve().parts and remove(command)
+    return PYTHON_AGENTS in command.resolve().parts and remove(command)
 
 
 def remove_unused(commands: Path) -> list[Path]:
@@ -43,7 +35,7 @@ def remove_unused(commands: Path) -> list[Path]:
 
     This process may run from one of them, so nothing can be imported afterwards.
     """
-    folder, current = commands.parent / "lib" / FOLDER, (commands / AGENT).resolve()
+    folder, current = commands.parent / "lib" / PYTHON_AGENTS, (commands / AGENT).resolve()
     unused = [
         environment
         for environment in sorted(folder.glob("*"))

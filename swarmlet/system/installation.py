@@ -1,5 +1,6 @@
-"""Finds out how this program was installed: as one file or in an image, with a launcher, or else by pip.
+"""Finds out how this program was installed: with a launcher, as a Python agent, or by pip.
 
+One-file programs and images have a launcher. ``make install`` packs the Python agent (``wheels/agent/``).
 An update runs from the data directory (``swarmlet/updates``); variables link it to the installed file.
 """
 
@@ -14,6 +15,8 @@ from typing import NoReturn
 AS_SWARMLET = "--as-swarmlet"
 #: Makes ``stratoswarm`` the process that sends notifications, when it is the only argument.
 AS_SENDER = "--as-sender"
+#: The folder that has a virtual environment for each build of the Python agent.
+PYTHON_AGENTS = "swarmlet-python"
 #: For an update: the installed program's command, one word a line; the descriptor of its line to a parent.
 _INSTALLED, _LINE = "SWARMLET_INSTALLED", "SWARMLET_PARENT_FD"
 #: For the launcher: a child to wait for, and the descriptor of the line to it.
@@ -21,7 +24,7 @@ _WAIT_FOR = "SWARMLET_WAIT_FOR"
 
 
 def launcher() -> str | None:
-    """Return the file that started this program, without links; ``None`` when it is installed by pip."""
+    """Return the file that started this program, without links; ``None`` when it has no launcher."""
     path = sys._xoptions.get("program")  # noqa: SLF001 - the documented place of -X
     return path if isinstance(path, str) else None
 
@@ -31,22 +34,32 @@ def is_one_file() -> bool:
     return "one-file" in sys._xoptions  # noqa: SLF001 - as above
 
 
+def is_python_agent() -> bool:
+    """Return whether this program is the agent that ``make install`` packs for a device's own Python."""
+    return os.path.basename(os.path.dirname(sys.prefix)) == PYTHON_AGENTS  # noqa: PTH119, PTH120
+
+
+def can_update_itself() -> bool:
+    """Return whether this program came as a signed file or image, and so can try and run a newer one."""
+    return launcher() is not None or is_python_agent()
+
+
 def command(program: str) -> tuple[str, ...]:
     """Return the words that start ``program``, ``swarmlet`` or ``stratoswarm``, of this installation."""
     path = launcher()
     if path is None:
         module = "node" if program == "swarmlet" else "cluster"
-        # Without -P a folder swarmlet/ in the working directory would be run.
-        return (sys.executable, "-P", "-m", f"swarmlet.cli.{module}")
+        # Without -P, which -I includes, a folder swarmlet/ in the working directory would be run.
+        return (sys.executable, "-I" if is_python_agent() else "-P", "-m", f"swarmlet.cli.{module}")
     return (path,) if sys._xoptions.get("name") == program else (path, AS_SWARMLET)  # noqa: SLF001 - as above
 
 
 def release_keys() -> tuple[str, ...]:
-    """Return the public key with which the builder of this program signs, hex; none without a launcher."""
-    if launcher() is None:
+    """Return the public key with which the builder of this program signs, hex; none after pip."""
+    if not can_update_itself():
         return ()
     try:
-        with open(f"{sys.base_prefix}/lib/swarmlet/release.pub", encoding="ascii") as file:  # noqa: PTH123
+        with open(f"{sys.prefix}/lib/swarmlet/release.pub", encoding="ascii") as file:  # noqa: PTH123
             return tuple(file.read().split())
     except OSError:
         return ()
@@ -93,6 +106,8 @@ def start_installed(
     """Become the installed ``program``, which first waits for a child if its id and its line are given."""
     words = (*installed_command(program), *arguments)
     variables = {name: value for name, value in os.environ.items() if name != _INSTALLED}
-    if wait_for is not None:
+    if wait_for is not None and launcher() is None:
+        words = (sys.executable, "-I", "-m", "swarmlet.system.waiter", *map(str, wait_for), *words)
+    elif wait_for is not None:
         variables[_WAIT_FOR] = "{} {}".format(*wait_for)
     os.execve(words[0], words, variables)  # noqa: S606 - no shell

@@ -15,8 +15,6 @@ _log = logging.getLogger(__name__)
 
 #: More bytes than a description has.
 _MOST_DESCRIPTION = 4096
-#: How the agent for a device's own Python begins (``wheels/agent/start.sh``).
-_PYTHON_AGENT = b"#!/bin/sh\n# The Swarmlet agent for a device's own Python."
 
 
 class ProgramFile(NamedTuple):
@@ -84,15 +82,6 @@ def check_content(program: ProgramFile) -> None:
         raise error(
             Code.PROGRAM_DAMAGED, path=str(program.path), detail="the file was altered after it was signed"
         )
-
-
-def needs_python(program: ProgramFile) -> bool:
-    """Return whether an agent runs on the device's own Python: it can join, but it is no update."""
-    try:
-        with program.path.open("rb") as file:
-            return file.read(len(_PYTHON_AGENT)) == _PYTHON_AGENT
-    except OSError:
-        return False
 
 
 def agents_in(directory: Path | None) -> dict[str, ProgramFile]:

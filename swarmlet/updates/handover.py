@@ -63,7 +63,7 @@ def hand_over(store: ProgramStore, keys: Collection[str], data: Data = Data()) -
 
 def _decides(store: ProgramStore) -> bool:
     """Return whether this is the installed program, and the updates belong to its user."""
-    return installation.launcher() is not None and not installation.is_update() and store.is_own()
+    return installation.can_update_itself() and not installation.is_update() and store.is_own()
 
 
 def start_kept(store: ProgramStore, keys: Collection[str], current: State) -> None:

@@ -23,7 +23,7 @@ class Wording(NamedTuple):
 AGENT: Final = Wording(
     "SWARM",
     "the agent was installed with pip; to update it, run this on the node:  pip install swarmlet==VERSION",
-    "the agent runs on the node's own Python; to update it, run a new join command on the node",
+    "the agent was installed from source; install the new version on the node, and restart the agent",
 )
 COORDINATOR: Final = Wording(
     "STRATOSWARM",
@@ -36,7 +36,7 @@ COORDINATOR: Final = Wording(
 
 def obstacle(wording: Wording, data_dir: str | Path, keys: Collection[str], *, is_allowed: bool) -> str:
     """Return why this program takes no update, with the way out; empty when it takes them."""
-    if installation.launcher() is None:
+    if not installation.can_update_itself():
         return wording.by_pip if published.is_published() else wording.from_source
     if not is_allowed:
         return f"updates are turned off with {wording.prefix}_UPDATES=false"

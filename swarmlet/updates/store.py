@@ -4,7 +4,8 @@
 
     state.json               ``state.py``; replaced as a whole
     VERSION/PROGRAM          the file, with PROGRAM.sig beside it
-    VERSION/PROGRAM-.../     what that file has unpacked (``image/launcher/places.c``)
+    VERSION/PROGRAM-.../     what that file has unpacked (``image/launcher/places.c``,
+                             ``wheels/agent/unpack.py``)
 
 A version counts only once the state names it, so a power cut leaves at most files that the next update
 removes.

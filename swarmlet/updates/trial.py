@@ -2,7 +2,7 @@
 
 So the way back needs nothing of the new version, and no service manager. After a trial that went well this
 process gives way: systemd takes the child as the service's main process; anywhere else the launcher waits for
-it, without an interpreter (``image/launcher/waiter.c``).
+it, without an interpreter (``image/launcher/waiter.c``). The Python agent has ``system/waiter.py`` for that.
 """
 
 from __future__ import annotations
@@ -100,7 +100,7 @@ class Child:
 
     def give_way(self, program: str, arguments: Sequence[str]) -> NoReturn:
         """Leave the child running, and end this interpreter."""
-        # The launcher takes signals that come from now on.
+        # The waiter takes signals that come from now on.
         signal.pthread_sigmask(signal.SIG_BLOCK, asking_to_end())
         if self._is_asked_to_end:
             os.kill(self._pid, signal.SIGTERM)

@@ -104,6 +104,13 @@ def test_a_one_file_program_is_not_replaced(tmp_path: Path) -> None:
 # ---- the agent for a device's own Python
 
 
+def write_start_script(file: Path) -> None:
+    script = (ROOT / "wheels/agent/start.sh").read_text().replace("/usr/bin/python3", "no-python")
+    for key, value in {"VERSION": "1.0", "MACHINE": "x86_64", "OLDEST": "11", "NEWEST": "15"}.items():
+        script = script.replace(f"@{key}@", value)
+    file.write_text(script)
+
+
 @pytest.mark.parametrize(
     ("scripts", "problem", "fix"),
     [
@@ -129,10 +136,7 @@ def test_a_one_file_program_is_not_replaced(tmp_path: Path) -> None:
 def test_a_device_that_cannot_run_the_agent_says_why_before_it_reads_the_token(
     tmp_path, scripts, problem, fix
 ):
-    script = (ROOT / "wheels/agent/start.sh").read_text().replace("/usr/bin/python3", "no-python")
-    for key, value in {"VERSION": "1.0", "MACHINE": "x86_64", "OLDEST": "11", "NEWEST": "15"}.items():
-        script = script.replace(f"@{key}@", value)
-    (tmp_path / "agent").write_text(script)
+    write_start_script(tmp_path / "agent")
     _, said = run(
         machine(tmp_path, "cat", **scripts), "sh", "-c", f"sh {tmp_path}/agent; echo $?; cat", stdin="token"
     )
@@ -140,6 +144,14 @@ def test_a_device_that_cannot_run_the_agent_says_why_before_it_reads_the_token(
     assert problem in said
     assert f"the token is not used up\n  next: {fix}" in said
     assert "sudo make programs" in said
+
+
+def test_an_update_falls_back_on_the_installed_agents_python_or_says_in_one_line_what_is_missing(tmp_path):
+    write_start_script(agent := tmp_path / "agent")
+    env = machine(tmp_path, own='[ "$2" = -c ] || echo started')
+    assert run(env | {"SWARMLET_INSTALLED": f"{tmp_path}/bin/own\n-I"}, "sh", agent) == (0, "started\n")
+    code, said = run(env | {"SWARMLET_INSTALLED": "/no/python"}, "sh", agent)
+    assert (code, said.count("\n"), "it has no Python" in said) == (1, 1, True), said
 
 
 # ---- install.sh of a release

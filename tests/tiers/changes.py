@@ -96,6 +96,8 @@ SOURCES = {
     "swarmlet/signals.py": "node",
     "swarmlet/start.py": "commands image",
     "swarmlet/system": "node",
+    "swarmlet/system/installation.py": "node upgrade",
+    "swarmlet/system/waiter.py": "upgrade",
     "swarmlet/tokens": "joining",
     "swarmlet/transfer": "data",
     "swarmlet/updates": "upgrade image",
@@ -131,7 +133,7 @@ SOURCES = {
     "tests/fixtures/oracle": "compose",
     "tests/fixtures/programs": "network",
     "tests/released": "upgrade data",
-    "wheels/agent": "joining",
+    "wheels/agent": "joining upgrade",
 }
 #: What every test loads, and the server that starts its programs.
 _SHARED = ("tests/conftest.py", "tests/integration/conftest.py", "tests/launching/server.py")

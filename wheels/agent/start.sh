@@ -8,9 +8,12 @@ problem() { problems="${problems:+$problems; }$1"; }
 # answers CODE: whether the Python in $python runs this code without an error.
 answers() { "$python" -I -c "$1" </dev/null >/dev/null 2>&1; }
 
-# The system's own comes first: a service must not depend on the Python in somebody's home.
+# The system's own comes first: a service must not depend on the Python in somebody's home. An update may run
+# without that user's PATH, so it also tries the first word of the installed agent's command.
 find_python() {
-  for python in /usr/bin/python3 python3 $(seq -f python3.%g "$newest" -1 "$oldest"); do
+  installed=${SWARMLET_INSTALLED%%'
+'*}
+  for python in /usr/bin/python3 python3 $(seq -f python3.%g "$newest" -1 "$oldest") ${installed:+"$installed"}; do
     answers "import sys; sys.exit(not (3, $oldest) <= sys.version_info[:2] <= (3, $newest))" && return
   done
   return 1
@@ -33,7 +36,10 @@ case $glibc in
 'glibc 2.'[0-9] | 'glibc 2.1'[0-9] | 'glibc 2.2'[0-7]) problem "it has $glibc, and needs 2.28 or newer" && packages= ;;
 esac
 
-if [ -n "$problems" ]; then
+if [ -n "$problems" ] && [ -n "$installed" ]; then # the installed agent reports this line to the coordinator
+  printf 'this agent cannot run on the device (%s); make programs builds one that needs nothing\n' "$problems" >&2
+  exit 1
+elif [ -n "$problems" ]; then
   next="build the agent that needs nothing: in Swarmlet's source folder on the coordinator, run"
   next="$next  sudo make programs  and  sudo dist/programs/stratoswarm up --at-boot,  then make a new join command"
   [ -z "$packages" ] || next="sudo apt-get install $packages  and run the join command again; or $next"

@@ -2,6 +2,7 @@
 
 Each build gets a virtual environment of its own, so a running agent never sees its files change. That needs
 neither pip nor a network. ``swarmlet/boot/python_agent.py`` links the command and removes old environments.
+An update has its environment beside its file, in the node's data directory (``swarmlet/updates/store.py``).
 """
 
 from __future__ import annotations
@@ -20,13 +21,17 @@ from pathlib import Path
 
 #: Marks an environment as complete; it is written after everything else is on the disk.
 READY = "ready"
+#: By these two names the agent knows how it was installed (``swarmlet/system/installation.py``).
+FOLDER = "swarmlet-python"
+IS_UPDATE = "SWARMLET_INSTALLED" in os.environ
 
 
-def prefixes() -> list[Path]:
-    """Return where this user may install, in the order of ``swarmlet/boot/program.py``."""
-    return (
-        [Path.home() / ".local"] if os.geteuid() else [Path("/usr/local"), Path("/opt"), Path("/var/local")]
-    )
+def list_folders() -> list[Path]:
+    """Return the folders that may take the environment, in the order of ``swarmlet/boot/program.py``."""
+    if IS_UPDATE:
+        return [Path(sys.argv[0]).absolute().with_name(FOLDER)]
+    prefixes = [Path.home() / ".local"] if os.geteuid() else ["/usr/local", "/opt", "/var/local"]
+    return [Path(prefix, "lib", FOLDER) for prefix in prefixes]
 
 
 def install(archive: zipfile.ZipFile, environment: Path, minors: list[int]) -> None:
@@ -36,6 +41,7 @@ def install(archive: zipfile.ZipFile, environment: Path, minors: list[int]) -> N
     own = f"python3.{sys.version_info.minor}"
     packages, python = environment / "lib" / own / "site-packages", environment / "bin/python3"
     archive.extractall(packages, (name for name in archive.namelist() if "/" in name))
+    archive.extract("release.pub", environment / "lib/swarmlet")
     # The service still starts after an upgrade of the system has replaced its Python.
     for other in {f"python3.{minor}" for minor in minors} - {own}:
         (environment / "lib" / other).symlink_to(own)
@@ -76,7 +82,7 @@ def main() -> None:
     mask = os.umask(0o022)  # the service has another user
     with zipfile.ZipFile(sys.argv[0]) as archive:
         build = json.loads(archive.read("build.json"))
-        for folder in (prefix / "lib/swarmlet-python" for prefix in prefixes()):
+        for folder in list_folders():
             try:
                 python = installed(archive, folder, build["name"], build["minors"]) / "bin/python3"
             except OSError as failure:
@@ -87,6 +93,8 @@ def main() -> None:
             else:
                 os.umask(mask)
                 os.execv(python, [str(python), "-I", "-m", "swarmlet.cli.node", *sys.argv[1:]])  # noqa: S606 - no shell
+    if IS_UPDATE:  # the installed agent reports the last line to the coordinator
+        sys.exit("; ".join(failures))
     sys.exit(
         f"error: the agent cannot be installed: {'; '.join(failures)}\n"
         "  nothing was installed, and the token is not used up\n"

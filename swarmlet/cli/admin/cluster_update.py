@@ -10,7 +10,7 @@ import argparse
 import contextlib
 import secrets
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -93,19 +93,37 @@ def update(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         )
         raise
     render.say(f"every coordinator runs {version}" + ("" if names else " or a newer version already"))
-    if is_higher(version, __version__):
-        render.say(
-            f"this stratoswarm program stays at version {__version__}; replace it to get the new commands too"
-        )
-    if not has_nodes:
-        return Exit.DONE
+    try:
+        if not has_nodes:
+            return Exit.DONE
+        _wait(lambda: _ready_nodes(api) >= present, _NODES_S)
+        return _update_nodes(api, nodes, version, render, wait=not args.detach)
+    finally:  # also after a halted update, which the user has to look into with a matching command
+        if advice := _advise_replacement([version, *(status.version for status in now.programs.values())]):
+            render.warn(advice)
+
+
+def _advise_replacement(versions: Iterable[str]) -> str:
+    """Return the advice to replace this command if one of the coordinators' versions is newer; else empty."""
+    newest = __version__
+    for version in versions:
+        newest = version if is_higher(version, newest) else newest
+    if newest == __version__:
+        return ""
+    return (
+        f"the coordinator runs {newest}, but this stratoswarm command is still {__version__} and may not work"
+        f" with it; replace the installed command with stratoswarm {newest}, on every machine that has it"
+    )
+
+
+def _update_nodes(api: Api, nodes: NodeUpdateRequest, version: str, render: Renderer, *, wait: bool) -> Exit:
+    """Update the nodes to ``version``, unless the cluster hands out a newer agent."""
     offered = api.agents.update(replace(nodes, dry_run=True)).version
     if is_higher(offered, version):
         render.say(f"the nodes were not updated; to update them to {offered}, run  stratoswarm nodes update")
         return Exit.DONE
-    _wait(lambda: _ready_nodes(api) >= present, _NODES_S)
     view = api.agents.update(nodes)
-    return node_update.conclude(node_update.follow(view, api, render, wait=not args.detach), render)
+    return node_update.conclude(node_update.follow(view, api, render, wait=wait), render)
 
 
 def _place(args: argparse.Namespace) -> Path:

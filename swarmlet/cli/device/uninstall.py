@@ -6,7 +6,7 @@ import os
 import shlex
 from pathlib import Path
 
-from swarmlet.boot import installed, program, python_agent, units
+from swarmlet.boot import installed, program, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import AGENT, CLUSTER
@@ -69,7 +69,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
         removed += _remove_settings()
         with Changes() as changes:
             removed += map(str, program.uninstall_agent(home(), changes))
-        if installation.launcher() is None and not python_agent.is_running():
+        if not installation.can_update_itself():
             render.say(f"the program was installed with pip; to remove it:  {uninstall_command()}")
         removed += map(str, (*program.remove_unpacked(home()), *program.remove_python_agents(home())))
     os.sync()

@@ -23,6 +23,10 @@ from swarmlet.model.text import printable
 #: The most characters that are shown of an agent's version, and of its reason for taking no updates.
 _LONGEST_VERSION: Final = 40
 _LONGEST_STEP: Final = 300
+_JOIN_COMMAND: Final = (
+    "stratoswarm cluster create-join-token  prints a command that installs the new agent, and the node keeps"
+    " its identity and workloads"
+)
 
 
 def judge_hello(hello: Hello) -> Agent | None:
@@ -32,10 +36,16 @@ def judge_hello(hello: Hello) -> Agent | None:
         case Standing.CURRENT:
             return Agent(facts)
         case Standing.OUTDATED:
-            obstacle = printable(hello.updates.refusal, _LONGEST_STEP) if hello.updates else ""
-            return Agent(facts, obstacle.replace("VERSION", __version__) or UPDATE_NODES)
+            return Agent(facts, _describe_update(hello.updates.refusal if hello.updates else ""))
         case Standing.REFUSED:
             return None
+
+
+def _describe_update(refusal: str) -> str:
+    """Return how to update an agent, given its reason for taking no updates; that is empty if it does."""
+    if not refusal:
+        return UPDATE_NODES
+    return f"{printable(refusal, _LONGEST_STEP).replace('VERSION', __version__)};  {_JOIN_COMMAND}"
 
 
 def refuse_agent(version: str) -> SwarmletError:

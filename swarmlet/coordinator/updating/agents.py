@@ -10,14 +10,14 @@ from typing import Final
 from swarmlet.coordinator.content_store import Content
 from swarmlet.errors import Code, error
 from swarmlet.model.releases import is_higher
-from swarmlet.updates.files import ProgramFile, agents_in, check_content, needs_python
+from swarmlet.updates.files import ProgramFile, agents_in, check_content
 
 _PIECE: Final = 1 << 20
 
 
 def newest_agents(directory: Path | None) -> tuple[ProgramFile, ...]:
-    """Return the one-file agents of the highest version in a directory, one for each processor."""
-    agents = [agent for agent in agents_in(directory).values() if not needs_python(agent)]
+    """Return the agents of the highest version in a directory, one for each processor."""
+    agents = agents_in(directory).values()
     versions = {agent.release.version for agent in agents}
     return tuple(
         agent for agent in agents if not any(is_higher(other, agent.release.version) for other in versions)

@@ -57,6 +57,7 @@ from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.text import printable
 from swarmlet.model.update_policy import UpdatePolicy, Window
+from swarmlet.model.updates import UpdateStatus
 from swarmlet.updates.files import ProgramFile
 
 #: Seconds between two looks: at least, at most while nodes restart or wait to, and at most otherwise.
@@ -322,7 +323,10 @@ class NodeUpdates:
         peer = self._parts.members.connections_by_node().get(uid)
         if peer is None or peer.greeting is None or node.state is not NodeState.READY:
             return Node(uid, node.name, node.version, votes=uid in voters)
-        version, status, welcomed_s = peer.greeting
+        version, reported, welcomed_s = peer.greeting
+        status = reported or UpdateStatus()
+        if status.refusal and (step := self._cluster.agent_of(uid).update_step):
+            status = replace(status, refusal=step)  # the same advice as in  problems  and  why
         errand = self._errands.of(uid, peer.conn)
         return Node(uid, node.name, version, self._clock.boot() - welcomed_s, status, errand, uid in voters)
 

@@ -55,7 +55,7 @@ class Node(NamedTuple):
         name: Its name.
         version: The version of its agent.
         connected_s: Seconds since its welcome; ``None`` while it is away.
-        status: What its hello said of updates; ``None`` from an older agent.
+        status: What its hello said of updates; empty while it is away.
         errand: What it was asked since then.
         votes: Whether it votes with the coordinators.
     """
@@ -64,14 +64,14 @@ class Node(NamedTuple):
     name: str
     version: str
     connected_s: float | None = None
-    status: UpdateStatus | None = None
+    status: UpdateStatus = UpdateStatus()
     errand: UpdateRequest = UpdateRequest.NONE
     votes: bool = False
 
     @property
     def processor(self) -> str:
         """The processor whose file it needs; empty while that is unknown."""
-        return "" if self.status is None else self.status.processor
+        return self.status.processor
 
 
 class Situation(NamedTuple):
@@ -163,7 +163,7 @@ _VOTE_NEEDED: Final = (
 
 def _is_flapping(now: Situation, node: Node) -> bool:
     """Return whether the last request to a node broke off before it tried the new version."""
-    step, failure = now.steps.get(node.uid, _NO_STEP), node.status and node.status.failed
+    step, failure = now.steps.get(node.uid, _NO_STEP), node.status.failed
     return bool(step.interruptions) and not (failure and failure.attempt == attempt_of(now.update, step))
 
 
@@ -178,8 +178,6 @@ def _obstacle(update: NodeUpdateRecord, node: Node, step: Step) -> str:
         )
     if node.connected_s is None:
         return ""
-    if node.status is None:
-        return "the node's agent is too old to update itself; install the new agent on the node by hand once"
     if node.status.refusal or release_for(update, node) is not None:
         return node.status.refusal
     file = f"swarmlet-{node.processor or 'PROCESSOR'}"
@@ -223,7 +221,7 @@ def _outcomes(now: Situation) -> Iterator[Step]:
 
 def _outcome(now: Situation, node: Node, step: Step) -> Step | None:
     """Return the step after a trial, once it is known. A node may go back after it was counted as updated."""
-    status, is_new = node.status or UpdateStatus(), not is_higher(now.update.version, node.version)
+    status, is_new = node.status, not is_higher(now.update.version, node.version)
     failure = status.failed
     if not is_new and failure is not None and failure.attempt == attempt_of(now.update, step):
         if failure.interrupted:

@@ -89,7 +89,7 @@ class Readable:
         further = (*self._lent_paths, *programs.files_of([sys.executable], ""), *_linked(self._open))
         self._open = _outermost((*self._open, *self._not_open_yet(further)))
         if installation.is_update():  # its interpreter is in the data directory
-            self._open = _outermost((*self._open, sys.base_prefix))
+            self._open = _outermost((*self._open, sys.prefix))
 
     def _not_open_yet(self, places: Iterable[str]) -> Iterator[str]:
         """Yield the parts of ``places`` that may be opened and are not open yet."""

@@ -93,15 +93,26 @@ async def reached(running: Cluster, state: str) -> dict[str, tuple[str, str]]:
     return {node["name"]: (node["progress"], node["reason"]) for node in view["nodes"]}
 
 
+async def test_all_commands_name_the_join_command_for_an_outdated_agent_that_takes_no_updates(
+    tmp_path: Path,
+) -> None:
+    async with with_agents(tmp_path) as running:
+        status = UpdateStatus("x86_64", "it runs on the node's own Python")
+        await (await running.member("pi")).greet(version="0.4.0", protocol=1, updates=status)
+        await running.admin.until("/v1/nodes/pi", lambda node: node["state"] == "ready")
+        for words in (("nodes", "update"), ("problems",), ("why", "pi")):
+            said = " ".join("".join((await command(running, *words))[1:]).split())
+            assert "own Python; stratoswarm cluster create-join-token prints a command" in said, words
+
+
 async def test_the_command_updates_who_can_and_says_why_the_others_cannot(tmp_path: Path) -> None:
     async with with_agents(tmp_path) as running:
         good, wary = await agent(running, "good"), await agent(running, "wary")
-        await agent(running, "old", None)
         await agent(running, "pip", UpdateStatus("x86_64", "pip installed it; use pip"))
         await agent(running, "pi", UpdateStatus("armv7"))
         off = Agent(await running.member("off"))
         assert (await command(running, "nodes", "ls"))[1].split("\n")[0].split()[-2:] == ["VERSION", "BEHIND"]
-        assert "stratoswarm_nodes_behind 6.0" in (await running.admin.get("/v1/metrics")).decode()
+        assert "stratoswarm_nodes_behind 5.0" in (await running.admin.get("/v1/metrics")).decode()
 
         updating = asyncio.create_task(command(running, "nodes", "update"))
         await wary.answer(
@@ -114,11 +125,10 @@ async def test_the_command_updates_who_can_and_says_why_the_others_cannot(tmp_pa
         assert code == 0, said
         assert "good: updated in wave 1" in said
         assert "wary cannot be updated: swarmlet refused version 9.0.0: unknown key; trust it" in said
-        assert "old cannot be updated: the node's agent is too old" in said
         assert "pip cannot be updated: pip installed it; use pip" in said
         assert "pi cannot be updated: the cluster has no swarmlet-armv7" in said
         assert (
-            "is done (1 updated, 1 away, 4 cannot); nodes that are offline are updated when they return"
+            "is done (1 updated, 1 away, 3 cannot); nodes that are offline are updated when they return"
             in said
         )
         assert (await running.admin.get("/v1/nodes/good"))["behind"] is None

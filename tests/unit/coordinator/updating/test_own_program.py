@@ -11,6 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from swarmlet import __version__
+from swarmlet.cli.admin import cluster_update
 from swarmlet.client.release_files import release_in
 from swarmlet.coordinator.downloads.agent_files import signing_keys
 from swarmlet.coordinator.updating.own_program import OwnProgram
@@ -127,6 +129,17 @@ async def test_the_command_checks_a_release_first_and_says_how_pip_updates(tmp_p
         (folder / "swarmlet-arm64").write_bytes(b"another!")
         assert "release.tar.gz: swarmlet-arm64 failed its signature check" in await said(packed(folder))
         assert not (running.directory / "content").exists()
+
+
+async def test_the_command_ends_with_the_advice_to_replace_it_if_the_coordinator_is_newer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = ("cluster", "update", str(release(tmp_path / "old", "0.0.1")))
+    async with cluster(tmp_path / "cluster") as running:
+        assert "replace" not in (await command(running, *words))[2]
+        monkeypatch.setattr(cluster_update, "__version__", "0.0.2")
+        last_line = (await command(running, *words))[2].splitlines()[-1]
+    assert f"replace the installed command with stratoswarm {__version__}" in last_line
 
 
 def test_a_coordinator_on_a_read_only_disk_says_so(program: OwnProgram, monkeypatch) -> None:

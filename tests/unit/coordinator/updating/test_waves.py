@@ -31,7 +31,7 @@ ABLE = UpdateStatus("x86_64")
 ASKED = Step("a", Stage.SWITCHING, 0, wave=1)
 PATIENCE_MS = (UPDATE.request.trial_s + waves.RETURN_S) * 1000
 
-statuses = st.none() | st.builds(
+statuses = st.builds(
     UpdateStatus,
     processor=st.sampled_from(["x86_64", "x86_64", "arm64", "armv7"]),
     refusal=st.sampled_from(["", "", "", "its owner said no"]),
@@ -90,7 +90,6 @@ def test_a_wave_leaves_the_coordinators_their_majority(now: Situation) -> None:
 def test_only_nodes_are_asked_that_are_there_behind_and_willing(now: Situation) -> None:
     assert all(node.errand is UpdateRequest.READY for node in wave_of(now))
     for node in (*wave_of(now), *plan(now).downloads):
-        assert node.status is not None
         assert (node.version, node.status.refusal) == (OLD, "")
         assert node.processor in {"x86_64", "arm64"}
 
@@ -131,7 +130,7 @@ def fleet(size: int) -> list[Node]:
 @given(situations())
 def test_every_node_that_is_there_and_willing_is_updated_whatever_the_others_are(start: Situation) -> None:
     nodes = [
-        node._replace(errand=UpdateRequest.NONE, status=node.status and replace(node.status, on_trial=False))
+        node._replace(errand=UpdateRequest.NONE, status=replace(node.status, on_trial=False))
         for node in start.nodes
     ]
     able = {
