@@ -37,7 +37,7 @@ def test_the_agent_takes_signed_updates_rolls_back_and_refuses_other_keys(
         node = world.wait_state("pi", "ready")
         assert (node["node_uid"], node["version"]) == (identity, version)
         assert running.process.poll() is None, running.output
-        eventually(lambda: world.workload("sleeper")["state"] == "running", "the workload running")
+        eventually(lambda: world.view("ps")["items"][0]["running"] == 1, "the workload running")
         assert world.stratoswarm_ok("run", "--attach", "--python", str(script)) == "42\n"
 
     check_node(__version__)

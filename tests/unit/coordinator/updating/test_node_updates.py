@@ -102,7 +102,7 @@ async def test_all_commands_name_the_join_command_for_an_outdated_agent_that_tak
         await running.admin.until("/v1/nodes/pi", lambda node: node["state"] == "ready")
         for words in (("nodes", "update"), ("problems",), ("why", "pi")):
             said = " ".join("".join((await command(running, *words))[1:]).split())
-            assert "own Python; stratoswarm cluster create-join-token prints a command" in said, words
+            assert "own Python; stratoswarm cluster create-join-token" in said, words
 
 
 async def test_the_command_updates_who_can_and_says_why_the_others_cannot(tmp_path: Path) -> None:

@@ -134,7 +134,7 @@ async def test_the_command_checks_a_release_first_and_says_how_pip_updates(tmp_p
 async def test_the_command_ends_with_the_advice_to_replace_it_if_the_coordinator_is_newer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    words = ("cluster", "update", str(release(tmp_path / "old", "0.0.1")))
+    words = ("cluster", "update", "--no-nodes", str(release(tmp_path / "old", "0.0.1")))
     async with cluster(tmp_path / "cluster") as running:
         assert "replace" not in (await command(running, *words))[2]
         monkeypatch.setattr(cluster_update, "__version__", "0.0.2")
