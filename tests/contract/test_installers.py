@@ -148,10 +148,18 @@ def test_a_device_that_cannot_run_the_agent_says_why_before_it_reads_the_token(
 
 def test_an_update_falls_back_on_the_installed_agents_python_or_says_in_one_line_what_is_missing(tmp_path):
     write_start_script(agent := tmp_path / "agent")
-    env = machine(tmp_path, own='[ "$2" = -c ] || echo started')
-    assert run(env | {"SWARMLET_INSTALLED": f"{tmp_path}/bin/own\n-I"}, "sh", agent) == (0, "started\n")
-    code, said = run(env | {"SWARMLET_INSTALLED": "/no/python"}, "sh", agent)
+    (own := tmp_path / "own").mkdir()
+    machine(own, python3='[ "$2" = -c ] || echo started')
+    env = machine(tmp_path)
+    assert run(env | {"SWARMLET_INSTALLED": f"{own}/bin/python3\n-I"}, "sh", agent) == (0, "started\n")
+    code, said = run(env | {"SWARMLET_INSTALLED": f"{tmp_path}/bin/python3\n-I"}, "sh", agent)
     assert (code, said.count("\n"), "it has no Python" in said) == (1, 1, True), said
+
+
+def test_a_node_that_needs_no_python_does_not_get_an_update_that_does(tmp_path: Path) -> None:
+    write_start_script(agent := tmp_path / "agent")
+    code, said = run(machine(tmp_path, python3="") | {"SWARMLET_INSTALLED": "/bin/swarmlet"}, "sh", agent)
+    assert (code, said.endswith("build its update with  make programs\n")) == (1, True), said
 
 
 # ---- install.sh of a release

@@ -8,11 +8,20 @@ problem() { problems="${problems:+$problems; }$1"; }
 # answers CODE: whether the Python in $python runs this code without an error.
 answers() { "$python" -I -c "$1" </dev/null >/dev/null 2>&1; }
 
-# The system's own comes first: a service must not depend on the Python in somebody's home. An update may run
-# without that user's PATH, so it also tries the first word of the installed agent's command.
-find_python() {
-  installed=${SWARMLET_INSTALLED%%'
+# For an update: the first word of the installed agent's command. That agent reports the last line of an error.
+installed=${SWARMLET_INSTALLED%%'
 '*}
+case $installed in
+'' | */bin/python3) ;;
+*) # a node that needs no Python must not stop working when its owner removes Python
+  echo 'this agent needs Python, and the node has the one that needs nothing: build its update with  make programs' >&2
+  exit 1
+  ;;
+esac
+
+# The system's own comes first: a service must not depend on the Python in somebody's home. An update may run
+# without that user's PATH, so it also tries the Python of the installed agent.
+find_python() {
   for python in /usr/bin/python3 python3 $(seq -f python3.%g "$newest" -1 "$oldest") ${installed:+"$installed"}; do
     answers "import sys; sys.exit(not (3, $oldest) <= sys.version_info[:2] <= (3, $newest))" && return
   done
@@ -36,8 +45,8 @@ case $glibc in
 'glibc 2.'[0-9] | 'glibc 2.1'[0-9] | 'glibc 2.2'[0-7]) problem "it has $glibc, and needs 2.28 or newer" && packages= ;;
 esac
 
-if [ -n "$problems" ] && [ -n "$installed" ]; then # the installed agent reports this line to the coordinator
-  printf 'this agent cannot run on the device (%s); make programs builds one that needs nothing\n' "$problems" >&2
+if [ -n "$problems" ] && [ -n "$installed" ]; then
+  printf 'this agent cannot run on the device (%s): build one that needs nothing with  make programs\n' "$problems" >&2
   exit 1
 elif [ -n "$problems" ]; then
   next="build the agent that needs nothing: in Swarmlet's source folder on the coordinator, run"

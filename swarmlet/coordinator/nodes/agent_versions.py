@@ -24,8 +24,8 @@ from swarmlet.model.text import printable
 _LONGEST_VERSION: Final = 40
 _LONGEST_STEP: Final = 300
 _JOIN_COMMAND: Final = (
-    "stratoswarm cluster create-join-token  prints a command that installs the new agent, and the node keeps"
-    " its identity and workloads"
+    "stratoswarm cluster create-join-token  prints the join command, which installs the new agent; the node"
+    " keeps its identity and workloads"
 )
 
 

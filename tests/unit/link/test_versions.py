@@ -54,8 +54,8 @@ def test_an_agent_shows_the_versions_and_the_step_of_a_coordinator_that_refuses_
         (
             {"protocol": 1, "version": "0.4.0", "updates": UpdateStatus(refusal="get VERSION")},
             (
-                f"get {__version__};  stratoswarm cluster create-join-token  prints a command that installs"
-                " the new agent, and the node keeps its identity and workloads"
+                f"get {__version__};  stratoswarm cluster create-join-token  prints the join command, which"
+                " installs the new agent; the node keeps its identity and workloads"
             ),
         ),
     ],
