@@ -12,7 +12,7 @@ from msgspec import structs
 
 from swarmlet._native import Token, harden
 from swarmlet.agent.app import run_agent
-from swarmlet.agent.connection.updater import PROGRAM, has_updates, store_in, trusted_keys
+from swarmlet.agent.connection.updater import PROGRAM, has_updates, open_interpreter, store_in, trusted_keys
 from swarmlet.agent.host import startup
 from swarmlet.agent.options import Options, Search, TokenSource
 from swarmlet.agent.threads import end_within
@@ -72,6 +72,7 @@ def run_process(start: Start, steps: Steps) -> int:
             steps.warn(note)
     if not options.once and has_updates(config.data_dir):
         _start_newest(config)
+        open_interpreter(config.data_dir)
     options = options._replace(parent=Parent.of_this_process())
     if search is None:
         return asyncio.run(

@@ -59,6 +59,16 @@ def store_in(data_dir: str) -> ProgramStore:
     return ProgramStore(data_dir, PROGRAM)
 
 
+def open_interpreter(data_dir: str) -> None:
+    """Let workloads with users of their own reach the interpreter of an update, in the data directory.
+
+    Call it at every start, before the node reports its Python: systemd closes the directory each time.
+    """
+    if installation.is_update() and os.geteuid() == 0:
+        with contextlib.suppress(OSError):  # the node then reports that workloads cannot use its Python
+            let_through(data_dir)
+
+
 class Updater:
     """Serves the cluster's requests for updates, for one version at a time."""
 
@@ -154,8 +164,6 @@ class Updater:
 
         limit_s = min(max(target.trial_s, _LEAST_TRIAL_S), _MOST_TRIAL_S)
         trial = Trial(target.release.version, target.attempt[:64], limit_s)
-        if os.geteuid() == 0:  # then workloads have users of their own, and run the new interpreter
-            await asyncio.to_thread(let_through, self._config.data_dir)
         await self._on_disk(store_in(self._config.data_dir).ask_for, trial)
         _log.info("restarting the agent for an update", extra={"version": trial.version})
         self.restart.set()

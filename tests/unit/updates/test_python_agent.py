@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet.agent.connection.updater import open_interpreter
 from swarmlet.system import installation
 from swarmlet.updates.obstacles import AGENT, obstacle
 from swarmlet.updates.parent import RESTART
@@ -46,6 +48,19 @@ def test_only_a_packed_agent_trusts_its_key_and_takes_updates(
     assert obstacle(AGENT, tmp_path, [KEY], is_allowed=True) == refusal
     assert obstacle(AGENT, tmp_path, [KEY], is_allowed=False)
     assert installation.command("swarmlet")[1] == ("-I" if keys else "-P")
+
+
+@pytest.mark.parametrize(
+    ("is_update", "uid", "mode"), [(True, 0, 0o711), (True, 7, 0o700), (False, 0, 0o700)]
+)
+def test_an_update_that_runs_as_root_lets_workloads_reach_its_interpreter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_update: bool, uid: int, mode: int
+) -> None:
+    (data_dir := tmp_path / "data").mkdir(0o700)
+    monkeypatch.setattr(installation, "is_update", lambda: is_update)
+    monkeypatch.setattr(os, "geteuid", lambda: uid)
+    open_interpreter(str(data_dir))
+    assert data_dir.stat().st_mode & 0o777 == mode
 
 
 @pytest.mark.parametrize(
