@@ -100,7 +100,9 @@ async def test_all_commands_name_the_join_command_for_an_outdated_agent_that_tak
         status = UpdateStatus("x86_64", "it runs on the node's own Python")
         await (await running.member("pi")).greet(version="0.4.0", protocol=1, updates=status)
         await running.admin.until("/v1/nodes/pi", lambda node: node["state"] == "ready")
-        await command(running, "run", "--detach", "--name", "job", "--", "true")
+        await command(
+            running, "run", "-d", "--name", "job", "--data-dir", str(running.directory), "--", "true"
+        )
         for words in (("nodes", "update"), ("problems", "-o", "wide"), ("why", "job")):
             said = " ".join("".join((await command(running, *words))[1:]).split())
             assert "own Python; stratoswarm cluster create-join-token" in said, words
