@@ -19,6 +19,7 @@ from swarmlet.client.recovery_sheet import Keys, keys_in, sheet_of
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.workload import Workload
 from swarmlet.errors import Code, SwarmletError, error, usage_error
+from swarmlet.model.backups import BACKUP_NAME
 from swarmlet.model.offsite import (
     NO_SUCH_BACKUP,
     PASSWORD,
@@ -32,7 +33,6 @@ from swarmlet.model.offsite import (
 from swarmlet.model.offsite_workload import CONTENT, FILES, SSH_KEY
 from swarmlet.model.text import printable
 from swarmlet.model.views import WorkloadView
-from swarmlet.transfer.backup_folder import BACKUP_NAME
 
 _REMOTE: Final = re.compile(r"(s3|sftp|rest|b2|azure|gs|swift|rclone):\S+")
 _MOST_FILE, _MOST_SHEET = 32 * 1024, 1024 * 1024

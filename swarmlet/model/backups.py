@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 from collections.abc import Mapping
 from typing import Annotated, Final
 
@@ -17,6 +18,8 @@ from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, limits
 from swarmlet.model.workload import MOST_REPLICAS
 
+#: The name of a backup: that of its application, and its time.
+BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
 INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
 

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import stat
 from collections.abc import Collection, Iterator
 from typing import IO, Final, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backup_layout import KEEP, protection_warning
+from swarmlet.model.backups import BACKUP_NAME
 from swarmlet.model.names import few
 from swarmlet.system import portable
 from swarmlet.transfer.archive import read_manifest
 
-#: The name of a backup: that of its application, and its time.
-BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
 #: The most backups in the list of a folder.
 MOST_LISTED: Final = 2000
 

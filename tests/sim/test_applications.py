@@ -270,7 +270,6 @@ def _quickly(monkeypatch) -> None:
     monkeypatch.setattr(Journal, "__init__", lambda self, path, _key: setattr(self, "path", path))
     monkeypatch.setattr(Journal, "load", lambda self: (disks.get(self.path, JournalState()), None))
     monkeypatch.setattr(Journal, "save", lambda self, state: disks.update({self.path: state}))
-    monkeypatch.setattr(Journal, "settle", lambda _self: None)
     monkeypatch.setattr(dispatcher, "KEPT_MS", 60_000)
 
 

@@ -58,7 +58,7 @@ class Peer:
         self._clock = clock
         self._asked_s = 0.0
         self._answered = asyncio.Event()
-        #: The last report with the time of its arrival; until there is one, the time of the first request.
+        #: The last report with the time of its arrival.
         self._report: tuple[Report | None, float] = (None, 0.0)
 
     def report(self) -> Report | None:
@@ -78,7 +78,7 @@ class Peer:
 
     def connected(self) -> None:
         """Begin with a new connection."""
-        self._report, self.answers = (None, self._clock.boot()), True
+        self._report, self._asked_s, self.answers = (None, 0.0), self._clock.boot(), True
 
     async def ask_for_reports(self, line: aiohttp.ClientWebSocketResponse) -> None:
         """Ask for one report after the other, until stopped."""

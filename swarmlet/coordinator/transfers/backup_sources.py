@@ -27,12 +27,12 @@ from swarmlet.link.stream_targets import (
     SummaryPart,
     UploadPart,
 )
-from swarmlet.model.backups import INTERRUPTED
+from swarmlet.model.backups import BACKUP_NAME, INTERRUPTED
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import is_digest
 from swarmlet.model.records import NodeRecord
 from swarmlet.transfer.archive import check_archive
-from swarmlet.transfer.backup_folder import BACKUP_NAME, reading
+from swarmlet.transfer.backup_folder import reading
 from swarmlet.transfer.backup_parts import MOST_TEXT, Summary, receive_bytes, send_part, summary_of
 from swarmlet.transfer.messages import CHUNK
 from swarmlet.transfer.threads import in_thread

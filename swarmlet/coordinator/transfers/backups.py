@@ -36,6 +36,7 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.backup_layout import COORDINATOR, protection_warning
 from swarmlet.model.backups import (
+    BACKUP_NAME,
     BackupRequest,
     BackupView,
     FetchRequest,
@@ -52,7 +53,6 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
 from swarmlet.model.workload import keeps_running
-from swarmlet.transfer.backup_folder import BACKUP_NAME
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
 PATIENCE_S: Final = 300.0

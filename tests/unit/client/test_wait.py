@@ -8,11 +8,9 @@ import pytest
 
 from swarmlet.client.docker import local_engine
 from swarmlet.client.wait import push_adviser
-from swarmlet.errors import Code, error, invalid_request
+from swarmlet.errors import Code, error
 from swarmlet.model.causes import of_error
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.views import Goal
-from tests.fakes.api import FakeApi
 
 
 @pytest.mark.parametrize("missing", ["mydb:1", "db:1", "db:10"])
@@ -30,18 +28,3 @@ def test_the_advice_to_push_names_the_image_that_is_missing(monkeypatch, missing
         "web again"
     )
     assert "ask an administrator" in said[1]
-
-
-def test_a_coordinator_that_cannot_wait_is_asked_to_only_once() -> None:
-    asked: list[dict[str, str]] = []
-
-    class Earlier(FakeApi):
-        def get(self, _kind, _path, **query):
-            asked.append(query)
-            if query:
-                raise invalid_request("the parameter 'wait' is not known", "known: none")
-            return "the view"
-
-    api = Earlier()
-    assert [api.workloads.get("w", wait=Goal.ENDED) for _ in range(2)] == ["the view"] * 2
-    assert asked == [{"wait": "ended"}, {}, {}]

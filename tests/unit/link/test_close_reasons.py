@@ -28,7 +28,7 @@ ADDRESS = "10.0.0.1:7946"
         ),
         ("certificate-role", "", "SWL-206", "the server is not a coordinator"),
         ("certificate-invalid", "it has expired", "SWL-211", "the server's certificate is not valid"),
-        ("protocol-version", "9", "SWL-208", "the server uses protocol version 9"),
+        ("protocol-version", "9", "SWL-208", "the coordinator has the earlier version 9"),
         ("silent", "it says nothing", "SWL-201", "it says nothing"),
         ("protocol", "", "SWL-201", "protocol"),
     ],

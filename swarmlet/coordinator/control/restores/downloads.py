@@ -18,9 +18,8 @@ from swarmlet.coordinator.transfers.backups import lender_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request, retold
 from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import BackupFileTarget
-from swarmlet.model.backups import FetchRequest
+from swarmlet.model.backups import BACKUP_NAME, FetchRequest
 from swarmlet.model.records import NodeRecord
-from swarmlet.transfer.backup_folder import BACKUP_NAME
 from swarmlet.transfer.messages import CHUNK, LENGTH, Chunk, Done, Failed, Offer
 
 _Message = Offer | Chunk | Done | Failed

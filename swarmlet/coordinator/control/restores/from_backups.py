@@ -34,6 +34,7 @@ from swarmlet.link.stream_targets import (
     VolumesPart,
 )
 from swarmlet.model.backups import (
+    BACKUP_NAME,
     BackupList,
     FetchRequest,
     FolderRestoreRequest,
@@ -48,7 +49,7 @@ from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.workload import WorkloadSpec
-from swarmlet.transfer.backup_folder import BACKUP_NAME, MOST_LISTED
+from swarmlet.transfer.backup_folder import MOST_LISTED
 from swarmlet.transfer.restore import restore
 from swarmlet.transfer.restore_choices import check_options
 

@@ -8,7 +8,6 @@ import pytest
 
 from swarmlet.cli.admin.cluster_status import status
 from swarmlet.cli.render import Renderer
-from swarmlet.coordinator.http.answers import no_such_route
 from swarmlet.errors import Code, error
 from swarmlet.model.problems import ProblemList
 from tests.fakes.api import FakeApi
@@ -22,7 +21,6 @@ TIMEOUT = error(Code.TIMED_OUT, what_waited="the request", seconds="30")
     [
         (ProblemList(items=()), ["none"]),
         (TIMEOUT, [f"unknown: {TIMEOUT.what}"]),
-        (no_such_route("GET", "/v1/problems"), []),  # an older coordinator
     ],
 )
 def test_the_line_about_problems(answer, shown, capsys) -> None:

@@ -10,6 +10,7 @@ from swarmlet.coordinator.store.commands import LabelNode, NodeTransition
 from swarmlet.coordinator.store.dismissals import dismissals
 from swarmlet.coordinator.views.problems import of_workloads
 from swarmlet.coordinator.views.problems.causes import OUTAGE_MS
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import AssignmentState
 from tests.fakes.mesh import QuietMesh
@@ -121,7 +122,13 @@ async def test_a_service_that_keeps_ending_is_down_and_those_that_wait_alike_are
     async with api(tmp_path) as client:
         await client.parts.join("pi")
         (replica,) = await started(client, SERVICE)
-        await client.parts.observe(replica, AssignmentState.PREPARING, restarts=2, reason="exit code 1")
+        await client.parts.observe(
+            replica,
+            AssignmentState.PREPARING,
+            restarts=2,
+            reason="exit code 1",
+            cause=Cause(CauseKind.EXITED),
+        )
         for name in "abcde":
             await client.ask("POST", "/v1/workloads", {**WORK, "name": name, "resources": {"cpu": 64}})
         await client.parts.until(

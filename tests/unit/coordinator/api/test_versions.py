@@ -18,6 +18,7 @@ from swarmlet.coordinator.store.commands import AnyCommand, Prune, RemovePrincip
 from swarmlet.coordinator.store.pasted_files import pasted
 from swarmlet.coordinator.store.work_commands import Steer, SteerWorkload
 from swarmlet.coordinator.views import sentences
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.people import Granted
 from swarmlet.model.states import AssignmentState
 from tests.unit.coordinator.api.test_api import Client, api
@@ -165,7 +166,13 @@ async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(t
         workload_id = await deploy(client)
         (first,) = await replicas(client, workload_id)
         for restarts in (1, 2):
-            await parts.observe(first, AssignmentState.PREPARING, restarts=restarts, reason="exit code 9")
+            await parts.observe(
+                first,
+                AssignmentState.PREPARING,
+                restarts=restarts,
+                reason="exit code 9",
+                cause=Cause(CauseKind.EXITED),
+            )
             await parts.observe(first, AssignmentState.RUNNING, restarts=restarts)
         await deploy(client, priority=5, command=["false"])
         (second,) = await replicas(client, workload_id, version=2)

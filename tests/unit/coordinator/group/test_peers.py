@@ -15,7 +15,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.coordinators import CoordinatorRecord
 
 
-async def test_a_coordinator_is_not_heard_while_its_report_is_overdue_unless_it_never_reports() -> None:
+async def test_a_coordinator_is_not_heard_while_its_report_is_overdue() -> None:
     now = SimpleNamespace(s=100.0)
     peer = Peer(CoordinatorRecord(2, "b", "", (), 0), SimpleNamespace(boot=lambda: now.s))
     peer.connected()

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.kube.tables import table
 from swarmlet.errors import error
+from swarmlet.model.causes import Cause, CauseKind, of_error
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
@@ -21,7 +22,8 @@ from tests.fakes.records import AGENT, profile
 from tests.unit.coordinator.kube.test_reads import APPS, PODS, Api, served
 from tests.unit.coordinator.kube.writes.test_handlers import Kube, kube_api, thing, workload
 
-NO_IMAGE = str(error("SWL-502", image="shop:2", detail="no such host"))
+MISSING = error("SWL-502", image="shop:2", detail="no such host")
+NO_IMAGE = str(MISSING)
 
 
 async def cells(api: Api, path: str) -> dict[str, Any]:
@@ -50,7 +52,9 @@ async def test_a_new_pod_says_that_its_image_cannot_be_pulled_and_the_next_watch
         path = f"/k8s{APPS}/deployments?watch=true&allowWatchBookmarks=true&fieldSelector=metadata.name=web"
         async with api.far.request("GET", path, api.token) as first:
             (name,) = api.far.parts.cluster.assignments
-            await api.far.parts.observe(name, AssignmentState.PREPARING, reason=NO_IMAGE)
+            await api.far.parts.observe(
+                name, AssignmentState.PREPARING, reason=NO_IMAGE, cause=of_error(MISSING)
+            )
             assert "Warning" not in first.headers
             assert "ErrImagePull" in await first.text()
         async with api.far.request("GET", path, api.token) as second:
@@ -172,11 +176,14 @@ async def test_a_pod_shows_the_init_container_that_runs_or_fails_and_how_its_pro
             ]
 
         first, second = (title_of(kube.spec(), number) for number in (1, 2))
-        row, status = await shown(f"{first} runs")
+        row, status = await shown(f"{first} runs", cause=Cause(CauseKind.STEP_RUNS, step=1))
         assert (row, list(status["initContainerStatuses"][0]["state"])) == ("Init:0/2 0", ["running"])
-        assert (await shown(f"{second} runs"))[0] == "Init:1/2 0"
+        assert (await shown(f"{second} runs", cause=Cause(CauseKind.STEP_RUNS, step=2)))[0] == "Init:1/2 0"
         row, status = await shown(
-            f"{second} failed: exit code 7; starts again in 2 s", exit_code=7, restarts=1
+            f"{second} failed: exit code 7; starts again in 2 s",
+            exit_code=7,
+            restarts=1,
+            cause=Cause(CauseKind.EXITED, step=2, retry_s=2),
         )
         one, two = status["initContainerStatuses"]
         assert (row, status["phase"]) == ("Init:CrashLoopBackOff 1", "Pending")
@@ -186,10 +193,21 @@ async def test_a_pod_shows_the_init_container_that_runs_or_fails_and_how_its_pro
         )
         assert (one["state"]["terminated"]["exitCode"], two["lastState"]["terminated"]["exitCode"]) == (0, 7)
         killed = describe(Exit(signal=9, out_of_memory=True))
-        row, status = await shown(f"{killed}; starts again in 2 s", exit_code=137, restarts=2)
+        row, status = await shown(
+            f"{killed}; starts again in 2 s",
+            exit_code=137,
+            restarts=2,
+            cause=Cause(CauseKind.OUT_OF_MEMORY, retry_s=2),
+        )
         last = status["containerStatuses"][0]["lastState"]["terminated"]
         assert (row, last["exitCode"], last["reason"]) == ("CrashLoopBackOff 2", 137, "OOMKilled")
-        row, _ = await shown(f"{first} failed: exit code 1", AssignmentState.FAILED, exit_code=1, restarts=2)
+        row, _ = await shown(
+            f"{first} failed: exit code 1",
+            AssignmentState.FAILED,
+            exit_code=1,
+            restarts=2,
+            cause=Cause(CauseKind.EXITED, step=1),
+        )
         assert row == "Init:Error 2"
 
 

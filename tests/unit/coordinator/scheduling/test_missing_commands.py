@@ -12,6 +12,7 @@ from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.workloads import current_status
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.workload import RestartPolicy
 from tests.fakes.judging import apply
@@ -34,7 +35,9 @@ def tried(nodes: int, having: str = "", **fields: Any) -> tuple[list[str], Workl
         for place in decided.place:
             uids.append(place.node_uid)
             record = replace(cluster.assignments[place.assignment_id], state=AssignmentState.RUNNING)
-            failed = replace(record, state=AssignmentState.FAILED, reason=MISSING)
+            failed = replace(
+                record, state=AssignmentState.FAILED, reason=MISSING, cause=Cause(CauseKind.ERROR, "SWL-501")
+            )
             cluster.put_assignment(record if place.node_uid == having else failed)
     return uids, current_status(cluster, row).state
 

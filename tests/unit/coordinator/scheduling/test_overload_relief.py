@@ -9,6 +9,7 @@ from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, reli
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.rebalance import STRANDED_MS, crowded_out, moving, stranded
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.health import Health
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -83,7 +84,12 @@ def test_new_work_goes_elsewhere_and_a_batch_gives_a_strained_node_fewer_tasks()
 
 @pytest.mark.parametrize(("code", "moves"), [("SWL-301", True), ("SWL-503", True), ("SWL-502", False)])
 def test_a_replica_leaves_a_node_that_cannot_start_it_for_a_sound_one(code: str, *, moves: bool) -> None:
-    stuck = replace(assignment("w", node_uid="uid-a"), state=AssignmentState.PREPARING, reason=f"{code}: no")
+    stuck = replace(
+        assignment("w", node_uid="uid-a"),
+        state=AssignmentState.PREPARING,
+        reason="no",
+        cause=Cause(CauseKind.ERROR, code),
+    )
     made = ClusterState(CLUSTER)
     made.load([node("a"), node("b")], [workload("w", **SERVICE)], [stuck])
     ails(made, "uid-a", "cannot-start")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.spec import Condition, HealthCheck, StartOrder, Together
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Kind, WorkloadSpec
@@ -62,7 +63,9 @@ def test_a_later_start_waits_only_for_what_is_on_its_way() -> None:
     assert waits_for(web, [web]) is None
     from_before_the_boot = made("db", state=STATES.RUNNING, phase=Phase.ADOPTING, checked=True, healthy_ms=5)
     assert waits_for(web, [web, from_before_the_boot]) == "waits until db is healthy"
-    given_up = made("db", state=STATES.RUNNING, checked=True, reason="health check failed 3 times: x")
+    given_up = made(
+        "db", state=STATES.RUNNING, checked=True, reason="failed", cause=Cause(CauseKind.CHECK_FAILED)
+    )
     assert waits_for(web, [web, given_up]) is None
 
 

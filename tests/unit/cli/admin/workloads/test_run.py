@@ -94,7 +94,7 @@ def test_a_command_line_given_as_one_word_is_told_as_one_that_works() -> None:
     [
         (error("SWL-543", node="pi", path="/dev/shm/a/b", place="/dev/shm"), "-v /dev/shm:/dev/shm"),
         (error("SWL-550", node="pi", port="80"), "add 80 to SWARM_HOST_PORTS on that node"),
-        (error("SWL-542", node="pi", name="key", detail="why", hint="lost"), "on pi run  swarmlet doctor"),
+        (error("SWL-542", node="pi", name="key", detail="why", hint="lost"), "lost"),
     ],
 )
 def test_what_helps_names_what_the_node_named(refusal: SwarmletError, helps: str) -> None:

@@ -160,12 +160,11 @@ async def test_a_name_that_is_taken_during_the_plan_is_chosen_anew(tmp_path, mon
     async with api(tmp_path) as client:
         await client.parts.join("pi")
 
-        async def overtaken(*_: object) -> tuple[str, ...]:
+        async def overtaken(*_: object) -> None:
             monkeypatch.undo()
             await deploy(client, WEB, app="blog")
-            return ()
 
-        monkeypatch.setattr("swarmlet.coordinator.control.deployments.deploy.unsealed_warnings", overtaken)
+        monkeypatch.setattr("swarmlet.coordinator.control.deployments.deploy.refuse_missing", overtaken)
         assert (await deploy(client, WEB))["shop/web"]["change"] == "create"
 
 
