@@ -213,7 +213,7 @@ class Application:
         services = SimpleNamespace(cluster=cluster, clock=SimpleNamespace(wall_ms=lambda: self.clock.ms))
         context = SimpleNamespace(services=services, actor="sim", key="", intent=lambda *_, **__: "")
         plan = deploy.Plan(DeployRequest(workloads=(), app="app"), diffs, ids, ())
-        self.brain.apply(deploy._command(context, plan, Sealer(None, has_marks=False), set()))
+        self.brain.apply(deploy._command(context, plan, Sealer(None), set()))
         return tags
 
     async def update(self, changed) -> None:

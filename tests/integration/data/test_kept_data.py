@@ -40,7 +40,7 @@ def test_a_scheduled_backup_is_made_once_while_the_coordinators_disk_is_full(wor
             world, backup={"schedule": f"{due.tm_min} {due.tm_hour} * * *", "folder": "backups", "keep": 3}
         )
         for _ in range(3):
-            world.stratoswarm_ok("backup", "shop")
+            world.stratoswarm_ok("backup", "shop", "--folder", "backups")
             time.sleep(1)  # a backup is named after its second
         earlier = sorted(folder.glob("*.tar"))
         fill(disk)
@@ -69,7 +69,7 @@ def test_no_workload_takes_the_name_and_the_volumes_of_a_stopped_service(world: 
         assert ("SWL-505" in refused, "shop/db is stopped" in refused) == (True, True), refused
     world.stratoswarm_ok("start", "shop")
     assert [(one["app"], one["name"]) for one in world.ask("/v1/volumes")["items"]] == [("shop", "orders")]
-    assert world.stratoswarm_ok("exec", "shop/db", "--", "cat", "data/orders") == orders.read_text() == "real"
+    assert (world.workload("db")["spec"]["app"], orders.read_text()) == ("shop", "real")
 
     world.stratoswarm_ok("rm", "shop", "--volumes", "--yes")
     world.stratoswarm_ok("run", "--name", "db", "-d", "--", "sleep", "999")

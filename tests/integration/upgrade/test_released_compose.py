@@ -57,7 +57,7 @@ def test_no_container_restarts_and_no_job_runs_again(tmp_path: Path) -> None:
         file.with_name("a.txt").write_text("once\n")
         world.of_cluster = world.of_devices = programs()
         world.start_coordinator()
-        agent = world.device("pi", token=world.token("--allow", "docker"))
+        agent = world.device("pi", token=world.token("--allow", "docker"), SWARM_ALLOW_EXEC="true")
         world.wait_state("pi", "ready")
         assert deploy(world, file) == {"seed": "create", "web": "create"}
         started, unchanged = inspect_app(world), {"seed": "unchanged", "web": "unchanged"}
@@ -69,7 +69,7 @@ def test_no_container_restarts_and_no_job_runs_again(tmp_path: Path) -> None:
         assert (deploy(world, file), inspect_app(world)) == (unchanged, started)
 
         assert agent.stop() == 0
-        world.device("pi")
+        world.device("pi", SWARM_ALLOW_EXEC="true")
         eventually(lambda: world.wait_state("pi", "ready")["version"] == __version__, "the new agent")
         assert (deploy(world, file), inspect_app(world)) == (unchanged, started)
         world.stratoswarm_ok("stop", "--app", "shop")

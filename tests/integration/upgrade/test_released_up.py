@@ -72,7 +72,7 @@ class DatedHome(Home, Dated):
     def start_both(self) -> None:
         """Start the coordinator and the node as ``up`` does, whose own sleeps fail under libfaketime."""
         self.port = 7946
-        self.start_coordinator(host=self.desk, STRATOSWARM_API="127.0.0.1")
+        self.start_coordinator("--bind=0.0.0.0", host=self.desk, STRATOSWARM_API="127.0.0.1")
         words = [*self.of_devices.swarmlet, "run", "--data-dir", str(self.cluster_dir / "node")]
         self.start(words, "node.log", self.desk)
 

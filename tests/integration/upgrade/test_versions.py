@@ -130,9 +130,9 @@ def test_no_workload_stops_when_the_coordinator_is_rolled_back_after_its_nodes_w
 
     world.of_cluster = programs()
     restart_coordinator(world)
-    status = partial(world.swarmlet, "status", "--data-dir", str(world.directory / "pi"))
-    eventually(lambda: names_both_versions(status().stdout), "the agent refusing the coordinator")
-    assert "stratoswarm cluster update" in status().stdout
+    eventually(lambda: names_both_versions(agent.output), "the agent refusing the coordinator")
+    status = world.swarmlet("status", "--data-dir", str(world.directory / "pi"))
+    assert "stratoswarm cluster update" in status.stdout + status.stderr, status
     world.wait_state("pi", "down", 90)
     assert all(process.exists() for process in processes)
 
