@@ -10,6 +10,7 @@ import asyncio
 import logging
 import math
 import random
+from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -203,20 +204,12 @@ class Member:
             self._node.displaced_to = copied.machine
             return ev.End(ev.Outcome.DISPLACED, "displaced", "")
         end = ev.End(ev.Outcome.LOST, "unreachable", "no coordinator address is configured")
+        earlier: tuple[str, ev.End] | None = None
         for name in self._order():
             self._connection_status.connecting(name, self._clock.boot())
-            try:
-                async with asyncio.timeout(RESOLVE_S):
-                    addresses = await self._node.resolve(name)
-            except TimeoutError:
-                end = ev.End(ev.Outcome.LOST, "name-unresolved", "the DNS lookup timed out")
-                continue
-            except SwarmletError as failure:
-                is_unresolved = failure.code == Code.NAME_UNRESOLVED
-                reason = "name-unresolved" if is_unresolved else failure.code
-                end = ev.End(
-                    ev.Outcome.LOST, reason, failure.fields.get("detail", failure.what), failure.fields
-                )
+            addresses = await self._resolve(name)
+            if isinstance(addresses, ev.End):
+                end = addresses
                 continue
             for address in addresses:
                 if self._stopping:
@@ -226,7 +219,22 @@ class Member:
                     self._last_good = name
                 if self._connection_status.connected or end.outcome is not ev.Outcome.LOST:
                     return end
+                if end.reason == EARLIER_COORDINATOR:
+                    earlier = name, end
+        if earlier is not None:  # it tells the user more than an address that did not answer
+            self._connection_status.coordinator, end = earlier
         return end
+
+    async def _resolve(self, name: str) -> Sequence[str] | ev.End:
+        """Return the addresses of a coordinator's name, or why there are none."""
+        try:
+            async with asyncio.timeout(RESOLVE_S):
+                return await self._node.resolve(name)
+        except TimeoutError:
+            return ev.End(ev.Outcome.LOST, "name-unresolved", "the DNS lookup timed out")
+        except SwarmletError as failure:
+            reason = "name-unresolved" if failure.code == Code.NAME_UNRESOLVED else failure.code
+            return ev.End(ev.Outcome.LOST, reason, failure.fields.get("detail", failure.what), failure.fields)
 
     async def _attempt(self, address: str, copied: Copied | None) -> ev.End:
         tls_identity = self._node.tls_identity()

@@ -218,6 +218,17 @@ def test_a_lease_is_held_and_when_it_lapses_the_dead_connection_is_left():
     assert scenario(work, heartbeat_ms=50, lease_ms=600) == "lapsed"
 
 
+def test_an_earlier_coordinator_is_the_trouble_although_other_addresses_fail_later():
+    async def work(coordinator, half):
+        challenge, status = coordinator.challenge, half.connection_status
+        coordinator.challenge = lambda: challenge(newest=0)
+        half.order = ("home:7946", "gone:7946")
+        await coordinator.until(lambda: status.trouble, "the trouble")
+        return status.trouble.code, status.coordinator
+
+    assert scenario(work) == ("SWL-208", "home:7946")
+
+
 def test_when_a_coordinator_goes_silent_the_others_are_asked_and_not_that_one():
     async def work(coordinator, half):
         await coordinator.until(lambda: half.connection_status.connected, "the welcome")

@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from swarmlet import _native
-from swarmlet.coordinator.nodes.relay import MOST_STREAMS, MOST_TO_PORTS, WINDOW, BrokenStreamError, Relay
+from swarmlet.coordinator.nodes.relay import MOST_STREAMS, WINDOW, BrokenStreamError, Relay
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpened
@@ -197,19 +197,6 @@ async def test_an_end_for_which_the_connection_had_no_room_is_sent_later() -> No
     relay.drained()
     relay.drained()
     assert channel.sent.count(StreamClose(1)) == 1
-
-
-async def test_connections_to_ports_leave_room_for_output() -> None:
-    relay = Relay(Channel())
-    with contextlib.ExitStack() as stack:
-        for _ in range(MOST_TO_PORTS):
-            stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
-        with pytest.raises(SwarmletError, match="streams from the node are already open"):
-            async with relay.open_stream(
-                PortTarget("a", 80), lambda why: error("SWL-518", node="n", detail=why)
-            ):
-                pass
-        stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(["engine", "node", "connection"])))

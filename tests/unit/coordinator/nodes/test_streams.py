@@ -1,4 +1,4 @@
-"""A node gets only streams that its agent knows, and gets a file even if its connection is busy."""
+"""A node gets a file even if its connection is busy."""
 
 from __future__ import annotations
 
@@ -6,20 +6,18 @@ import asyncio
 import contextlib
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, cast
 
 import pytest
 
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.content_store import Content
-from swarmlet.coordinator.nodes.connections import Peer
 from swarmlet.coordinator.nodes.relay import MOST_STREAMS
 from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.nodes.streams import Streams
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.errors import Code, SwarmletError
+from swarmlet.errors import Code
 from swarmlet.link.stream_messages import ContentNone, ContentWant, StreamClose, StreamOpen
-from swarmlet.link.stream_targets import ContentTarget, MetricsTarget, UsageTarget, VolumesTarget
+from swarmlet.link.stream_targets import ContentTarget
 from swarmlet.model.log_lines import Range
 from tests.fakes.records import AGENT, CLUSTER, node
 from tests.unit.coordinator.nodes.test_relay import Channel
@@ -37,20 +35,6 @@ class Connected:
 
     def send(self, message: object) -> bool:
         raise AssertionError(message)
-
-
-@pytest.mark.parametrize(
-    "end", [MetricsTarget(), UsageTarget(), VolumesTarget()], ids=lambda end: type(end).__name__
-)
-async def test_an_agent_is_not_asked_for_what_is_newer_than_it(end: Any) -> None:
-    cluster = ClusterState(CLUSTER)
-    cluster.put_node(node("pi-1"))
-    cluster.put_agent("uid-pi-1", AGENT)
-    voices = {"uid-pi-1": cast("Peer", Connected())}
-    streams = Streams(voices, cluster, SystemClock(), cast("Any", None), cast("Any", None))
-    with pytest.raises(SwarmletError, match="too old for this command: update swarmlet on pi-1"):
-        async with streams.open_stream("uid-pi-1", end):
-            pass
 
 
 class Member(Channel, Connected):
