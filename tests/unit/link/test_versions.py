@@ -9,6 +9,7 @@ from swarmlet.agent.connection.session import Session
 from swarmlet.link import messages as m
 from swarmlet.model.compatibility import PROTOCOL, is_for_every_version
 from swarmlet.model.updates import UpdateStatus
+from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.nodes.test_members import cluster, greeting
 
 CLUSTER = "ab" * 16
@@ -105,3 +106,19 @@ async def test_a_coordinator_refuses_any_other_agent_with_both_versions(
 )
 def test_only_starting_and_updating_a_cluster_is_for_clients_of_every_version(method, path, is_open) -> None:
     assert is_for_every_version(method, path) is is_open
+
+
+@pytest.mark.parametrize(
+    ("query", "code", "step"),
+    [
+        ("client=1-0.4.0", "SWL-208", f"install stratoswarm {__version__}"),
+        (f"client={PROTOCOL + 1}-9.0.0", "SWL-208", "stratoswarm cluster update"),
+        ("client=two", "SWL-608", "leave that parameter out"),
+    ],
+)
+async def test_a_coordinator_refuses_a_client_with_another_number(tmp_path, query, code, step) -> None:
+    async with api(tmp_path) as client:
+        refusal = (await client.ask("GET", f"/v1/workloads?{query}"))[1]["error"]
+        assert (refusal["code"], step in refusal["next"]) == (code, True)
+        for accepted in ("", f"?client={PROTOCOL}-0.5.9"):
+            assert (await client.ask("GET", f"/v1/workloads{accepted}"))[0] == 200

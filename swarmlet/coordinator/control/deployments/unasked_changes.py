@@ -64,11 +64,16 @@ def keep_finished_jobs(cluster: ClusterState, app: str, specs: Sequence[Workload
         f"  stratoswarm stop {app}/{spec.own_name}  and deploy again"
         for spec in specs
         if spec.name in kept
-        if (changes := ", ".join(changed_fields(replace(kept[spec.name], together=spec.together), spec)))
+        if (changes := _describe_changes(kept[spec.name], spec))
     )
     # A job that ran outside the app's network cannot tell the others there that it is done.
     outside = {job.own_name for job in kept.values() if not job.together}
     return Prepared([kept.get(spec.name) or _drop_waits(spec, outside) for spec in specs], tuple(warnings))
+
+
+def _describe_changes(ran: WorkloadSpec, asked: WorkloadSpec) -> str:
+    """Return the settings in which a job's file differs from its run, each one once."""
+    return ", ".join(dict.fromkeys(changed_fields(replace(ran, together=asked.together), asked)))
 
 
 def _find_finished_jobs(
