@@ -147,7 +147,7 @@ def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
 def unique_name(cluster: ClusterState, app: str, own_name: str) -> str:
     """Return the name in the cluster for a workload of an application.
 
-    It keeps the name that it had before, and gets none that another application has or left volumes under.
+    It keeps the name that it had before, and gets none that another workload has or left volumes under.
     """
     earlier = [cluster.workloads[item] for item in cluster.names.of(app, own_name)]
     newest = max(earlier, key=lambda row: row.created_ms, default=None)
@@ -172,6 +172,7 @@ def _is_free(cluster: ClusterState, name: str, app: str, own_name: str) -> bool:
     with_volumes = [row for row in rows if row.spec.keeps_volumes]
     if with_volumes:
         last = max(with_volumes, key=lambda row: row.created_ms).spec
-        if last.app not in {"", app} or last.own_name != own_name:
+        had_name = any(row.spec.app == app and row.spec.own_name == own_name for row in rows)
+        if not had_name or last.app not in {"", app} or last.own_name != own_name:
             return False
     return all(is_over(cluster, row) for row in rows)

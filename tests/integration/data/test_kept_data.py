@@ -73,3 +73,19 @@ def test_no_workload_takes_the_name_and_the_volumes_of_a_stopped_service(world: 
 
     world.stratoswarm_ok("rm", "shop", "--volumes", "--yes")
     world.stratoswarm_ok("run", "--name", "db", "-d", "--", "sleep", "999")
+
+
+def test_a_new_app_does_not_take_the_volume_of_a_stopped_workload(world: World) -> None:
+    world.start_coordinator()
+    nodes(world, "a")
+    world.stratoswarm_ok(
+        "run", "--name", "db", "--mode", "service", "-v", "orders:data", "--", "sleep", "999"
+    )
+    (folder,) = eventually(lambda: [*world.directory.glob("a/volumes/*/db.0.orders/data")], "the volume")
+    (folder / "orders").write_text("real")
+    world.stratoswarm_ok("stop", "db")
+    deploy_shop(world)
+    eventually(lambda: len(world.ask("/v1/volumes")["items"]) == 2, "the app's own volume")
+    world.stratoswarm_ok("rm", "shop", "--volumes", "--yes")
+    world.stratoswarm_ok("start", "db")
+    assert (folder / "orders").read_text() == "real"
