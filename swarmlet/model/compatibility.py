@@ -23,7 +23,10 @@ REINSTALL_AGENT: Final = (
     "install the new agent on the node, which keeps its identity:  stratoswarm cluster create-join-token"
     "  prints the command"
 )
-UPDATE_COORDINATOR: Final = "update the coordinators first:  stratoswarm cluster update"
+UPDATE_COORDINATOR: Final = (
+    "update the coordinators first, with  stratoswarm cluster update RELEASE  or by hand, or return this"
+    " program to their version (docs/operate/upgrade.md)"
+)
 
 #: The query parameter in which a client names its protocol number and its version, as ``2-0.5.0``. A
 #: coordinator of 0.4.0 refuses a parameter that it does not know, and so carries out no such request.

@@ -71,6 +71,8 @@ def start_kept(store: ProgramStore, keys: Collection[str], current: State) -> No
     for version in current.kept if _decides(store) else ():
         if not is_higher(version, __version__):
             return
+        if not (store.directory / version).exists():  # that is how a user rolls back
+            continue
         try:
             path = str(store.verified(version, keys).path)
             sys.stderr.flush()

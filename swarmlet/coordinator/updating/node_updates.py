@@ -55,6 +55,7 @@ from swarmlet.model.node_updates import (
 )
 from swarmlet.model.notes import Note
 from swarmlet.model.records import NodeRecord
+from swarmlet.model.releases import is_higher
 from swarmlet.model.text import printable
 from swarmlet.model.update_policy import UpdatePolicy, Window
 from swarmlet.model.updates import UpdateStatus
@@ -112,6 +113,7 @@ class NodeUpdates:
         self._deciding = asyncio.Lock()
         self._update: NodeUpdateRecord | None = None
         self._steps: dict[str, Step] = {}
+        self._were_current: set[str] = set()
         self._is_stale = True
         #: The version that a node should have: that of the cluster's agents, else this coordinator's.
         self.version = __version__
@@ -216,7 +218,9 @@ class NodeUpdates:
             await self._record_refusals(update)
             return 0
         now = self._situation(update, self._steps)
-        plan, nodes = waves.plan(now), {node.uid: node for node in now.nodes}
+        self._were_current |= {node.uid for node in now.nodes if not is_higher(update.version, node.version)}
+        plan = waves.plan(now._replace(were_current=self._were_current))
+        nodes = {node.uid: node for node in now.nodes}
         if not waves.goes_on(now):
             self._errands.end(also_switches=False)
         for node in plan.downloads:
@@ -260,6 +264,7 @@ class NodeUpdates:
             self._is_stale = True
         if isinstance(command, StartNodeUpdate) and not result.repeated:
             self._errands.end(also_switches=True)
+            self._were_current.clear()
         if isinstance(command, StepNodeUpdate) and self._update is not None:
             detail = command.reason or f"version {self._update.version}, wave {command.wave}"
             self._parts.event(EVENTS[command.stage], command.node_uid, detail)

@@ -7,6 +7,7 @@ Laws, tested as properties:
   processor, since each has a file of its own;
 * only a node that is there and has the file is in a wave, so one that is away or slow holds up nobody;
 * a node whose connection keeps breaking goes last, and never halts the update for that;
+* a node that had the version and was rolled back by hand is left as it is;
 * a wave takes no more votes than the coordinators can spare;
 * no more nodes download than the request allows.
 """
@@ -15,7 +16,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -85,6 +86,7 @@ class Situation(NamedTuple):
         leads_since_ms: Since when nodes can reach this coordinator; silence before does not count.
         closed: Why the window is closed; empty while it is open.
         spare_votes: How many voters may restart together while a majority stays.
+        were_current: The nodes that were seen with the update's version or a later one.
     """
 
     update: NodeUpdateRecord
@@ -94,6 +96,7 @@ class Situation(NamedTuple):
     leads_since_ms: int = 0
     closed: str = ""
     spare_votes: int = 0
+    were_current: Collection[str] = ()
 
 
 class Plan(NamedTuple):
@@ -167,15 +170,18 @@ def _is_flapping(now: Situation, node: Node) -> bool:
     return bool(step.interruptions) and not (failure and failure.attempt == attempt_of(now.update, step))
 
 
+def _describe_rollback(node: Node) -> str:
+    """Return why a node that its owner has returned to an earlier version is left there."""
+    step = f"stratoswarm nodes update {node.name}"
+    return f"the agent was rolled back on the node itself; to update it again: {step}"
+
+
 def _obstacle(update: NodeUpdateRecord, node: Node, step: Step) -> str:
     """Return why a node that is behind cannot take the update, with the way out."""
     if step.stage is Stage.REFUSED:
         return step.reason or "the node refused the update"
     if step.stage is Stage.UPDATED:
-        return (
-            "the agent was rolled back on the node itself; to update it again: stratoswarm nodes update"
-            f" {node.name}"
-        )
+        return _describe_rollback(node)
     if node.connected_s is None:
         return ""
     if node.status.refusal or release_for(update, node) is not None:
@@ -217,6 +223,10 @@ def _outcomes(now: Situation) -> Iterator[Step]:
         step = now.steps.get(node.uid, _NO_STEP)
         if step.stage in {Stage.SWITCHING, Stage.UPDATED} and (outcome := _outcome(now, node, step)):
             yield replace(outcome, since_ms=now.now_ms)
+        elif (
+            step is _NO_STEP and node.uid in now.were_current and is_higher(now.update.version, node.version)
+        ):
+            yield Step(node.uid, Stage.REFUSED, now.now_ms, reason=_describe_rollback(node))
 
 
 def _outcome(now: Situation, node: Node, step: Step) -> Step | None:

@@ -219,3 +219,12 @@ def test_after_a_retry_the_node_that_failed_is_the_canary() -> None:
     steps["07"] = Step("07", Stage.AGAIN, 5000, 2)
     now = Situation(replace(UPDATE, resumed_ms=5000), steps, nodes, 6000)
     assert plan(now).steps == (Step("07", Stage.SWITCHING, 6000, 3),)
+
+
+def test_a_node_that_had_the_version_and_was_rolled_back_by_hand_is_left_as_it_is() -> None:
+    nodes = [Node(uid, uid, OLD, connected_s=5, status=ABLE) for uid in "ab"]
+    now = Situation(UPDATE, {}, nodes, 1000, were_current={"a"})
+    (step,) = plan(now).steps
+    now = now._replace(steps={"a": step})
+    assert "rolled back on the node itself" in waves.progress_of(now, nodes[0])[1]
+    assert plan(now).downloads == (nodes[1],)
