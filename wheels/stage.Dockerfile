@@ -2,7 +2,7 @@
 # The end of Dockerfile.multiarch as wheels/make.sh builds it: one wheel, by its platform tag, or the source distribution
 # (sdist). Crates and what was compiled of them are kept between builds, each target in a folder of its own; nothing of
 # them reaches the wheel (wheels/verify.py looks).
-FROM toolchain AS wheel-built
+FROM rust AS wheel-built
 ARG WHEEL
 WORKDIR /source
 COPY Cargo.toml Cargo.lock pyproject.toml README.md LICENSE ./
