@@ -7,6 +7,7 @@ So the writer refuses such a command until all coordinators are updated.
 from __future__ import annotations
 
 import enum
+import functools
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -18,10 +19,14 @@ BASE_FORMAT: Final = 21
 #: ``tests/unit/coordinator/store/test_formats.py`` fails until this is complete.
 ADDED: Final[Mapping[str, int]] = {}
 
+# msgspec resolves the annotations of a struct anew for each call.
+_list_fields: Final = functools.cache(msgspec.structs.fields)
+
 
 def find_format(command: object, added: Mapping[str, int] = ADDED) -> int:
     """Return the earliest format that has everything in a command."""
-    return max((added.get(name, BASE_FORMAT) for name in _list_names(command)), default=BASE_FORMAT)
+    names = _list_names(command) if added else ()
+    return max((added.get(name, BASE_FORMAT) for name in names), default=BASE_FORMAT)
 
 
 def _list_names(value: object) -> Iterator[str]:
@@ -30,7 +35,7 @@ def _list_names(value: object) -> Iterator[str]:
         yield f"{type(value).__name__}={value.value}"
     elif isinstance(value, msgspec.Struct):
         yield type(value).__name__
-        for field in msgspec.structs.fields(value):
+        for field in _list_fields(type(value)):
             content = getattr(value, field.name)
             default = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
             if content is not msgspec.UNSET and not (
