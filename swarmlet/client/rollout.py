@@ -94,7 +94,7 @@ def follow(
         SwarmletError: ``SWL-511`` after ``limit_s``, or the coordinator's refusal.
     """
     began = time.monotonic()
-    pending = [_Followed(api, change, is_deployed=is_deployed) for change in changes]
+    pending = [_Followed(change, is_deployed=is_deployed) for change in changes]
     neighbours = Neighbours(awaited=set(), failed=set())
     advise, results = wait.push_adviser(api, reporter), list[Ended]()
     while pending:
@@ -129,7 +129,7 @@ def follow(
                 queued = (one.told for one in results if one.item.waits_for is WaitsFor.ROOM)
                 others = chain(items.values(), (api.workloads.get(one.workload_id) for one in queued))
                 raise timed_out(followed.told, item, limit, others)
-        pending = pending or [_Followed(api, told, is_deployed=False) for told in _taken_back(api, results)]
+        pending = pending or [_Followed(told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)
     is_updated = any(one.told.change is Change.UPDATE and is_service(one.item.spec) for one in results)
@@ -169,8 +169,7 @@ def _longest_s(item: WorkloadView) -> float:
 class _Followed:
     """A workload whose change is followed."""
 
-    def __init__(self, api: Api, told: ChangeView, *, is_deployed: bool) -> None:
-        self._api = api
+    def __init__(self, told: ChangeView, *, is_deployed: bool) -> None:
         self._is_deployed = is_deployed
         self.told = told
         #: Whether its update could not go on at the last check.

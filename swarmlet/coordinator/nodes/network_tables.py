@@ -62,7 +62,6 @@ class NetworkTables:
 
     def __init__(self, peers: Mapping[str, Peer], cluster: ClusterState) -> None:
         self._peers = peers
-        self._cluster = cluster
         self.state = NetworkState(cluster)
         #: For connections between nodes; any change of the tables revokes them.
         self.permits = Permits()

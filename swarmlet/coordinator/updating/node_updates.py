@@ -169,9 +169,7 @@ class NodeUpdates:
         """
         async with self._deciding:
             if (await self._view()).state is UpdateState.NONE:
-                raise error(
-                    Code.NO_NODE_UPDATE
-                )  # before the log: an older coordinator may not know the command
+                raise error(Code.NO_NODE_UPDATE)
             await self._parts.state_writer.apply(command)
             return await self._view()
 

@@ -28,7 +28,6 @@ from swarmlet.model.names import is_node_name
 from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS, MOST_EXTERNAL, MOST_SERVICE_PORTS
 from swarmlet.model.spec import HOSTNAME
 
-#: The reason why a pod that could run together finds no names, and is not found.
 #: The reason why a Service leads nowhere; kubectl hears it only with a hint, as it may send the pods next.
 NO_PODS: Final = "the Service does not select any workload yet"
 

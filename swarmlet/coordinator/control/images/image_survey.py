@@ -10,11 +10,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Services
-from swarmlet.coordinator.control.images.pull_rules import latest_spec
+from swarmlet.coordinator.control.images.pull_rules import can_fetch, latest_spec
 from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.membership import NodeState
 from swarmlet.model.pull_progress import Fetching
 from swarmlet.model.pulls import Arriving, Finding
 from swarmlet.model.records import WorkloadRecord
@@ -76,11 +75,6 @@ def nodes_of(cluster: ClusterState, row: WorkloadRecord) -> dict[str, str]:
     }
     in_order = sorted(nodes, key=lambda uid: not can_fetch(cluster, uid))
     return {uid: nodes[uid] for uid in in_order[:_MOST_NODES]}
-
-
-def can_fetch(cluster: ClusterState, node_uid: str) -> bool:
-    """Return whether a node is there to fetch images."""
-    return cluster.nodes[node_uid].state is NodeState.READY and cluster.has_said_hello(node_uid)
 
 
 class Survey:

@@ -22,7 +22,7 @@ from swarmlet.coordinator.control.deployments.deploy import Plan, enact
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errand_for, note
-from swarmlet.coordinator.control.images.image_survey import Outcome, Survey, can_fetch
+from swarmlet.coordinator.control.images.image_survey import Outcome, Survey
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.nodes.image_requests import remove_images, tidy_images
 from swarmlet.coordinator.state.names import shown_name
@@ -180,7 +180,7 @@ class PullLoop:
         } & cluster.nodes.keys()
         state = row.version, pulled.tried
         nodes = {uid for uid in nodes if self._tidied.get((row.workload_id, uid)) != state}
-        nodes = {uid for uid in nodes if can_fetch(cluster, uid)}
+        nodes = {uid for uid in nodes if pull_rules.can_fetch(cluster, uid)}
         for image in (one for one in all_images(row.spec) if nodes and one.pulled and one.pulled.digest):
             digests, meant = pull_rules.needed(cluster, image)
             for uid in nodes:

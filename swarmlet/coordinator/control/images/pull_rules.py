@@ -211,7 +211,7 @@ class UnusedImages:
         for uid, present in list(self._present.items()):
             if uid not in cluster.nodes:
                 del self._present[uid]
-            elif uid not in busy and _can_remove(cluster, uid) and (unused := present - needed):
+            elif uid not in busy and can_fetch(cluster, uid) and (unused := present - needed):
                 due[uid] = tuple(sorted(unused)[:_MOST_REMOVED])
                 present.difference_update(due[uid])
         return due
@@ -225,6 +225,6 @@ def _names(cluster: ClusterState, row: WorkloadRecord, versions: Iterable[int | 
     return {name if name.startswith(PUSHED_REPOSITORY) else short_name(name) for name in names}
 
 
-def _can_remove(cluster: ClusterState, node_uid: str) -> bool:
-    is_ready = cluster.nodes[node_uid].state is NodeState.READY
-    return is_ready and cluster.has_said_hello(node_uid)
+def can_fetch(cluster: ClusterState, node_uid: str) -> bool:
+    """Return whether a node is there to fetch images, or to remove them."""
+    return cluster.nodes[node_uid].state is NodeState.READY and cluster.has_said_hello(node_uid)
