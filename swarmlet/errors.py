@@ -1292,6 +1292,16 @@ class Code:
         "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  only stops a cluster that was started with  up",
         "the coordinator keeps running", "press Ctrl-C in the coordinator's terminal, or run  kill {pid}",
     )
+    HOOK_FAILED: Final = _entry(
+        "SWL-640", WorkError, Exit.FAILED,
+        "the {hook} failed: {detail}",
+        "the container was stopped", "read the hook's output with  stratoswarm logs {workload}",
+    )
+    HOST_DATA_UNSHARED: Final = _entry(
+        "SWL-641", WorkError, Exit.FAILED,
+        "{path} has files on {node}, but is not shared, so {workload} would start with an empty volume instead",
+        "nothing was started", "run  {command}  on {node} and deploy again; or, to start empty, mount a named volume instead of the path",
+    )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
         "SWL-700", UnreachableError, Exit.UNREACHABLE,

@@ -4,33 +4,21 @@
 import enum
 import re
 from collections.abc import Iterable, Iterator
-from functools import partial
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import msgspec
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, UnsetType
 
+from swarmlet.model.container_setup import Addresses, EngineVolume, Hooks, JoinedNetwork, Words, ZoneFiles
+from swarmlet.model.field_limits import PathFromRoot as PathFromRoot  # noqa: PLC0414 - exported
+from swarmlet.model.field_limits import Text as Text  # noqa: PLC0414 - exported
+from swarmlet.model.field_limits import User as User  # noqa: PLC0414 - exported
+from swarmlet.model.field_limits import Variable as Variable  # noqa: PLC0414 - exported
+from swarmlet.model.field_limits import limits as limits  # noqa: PLC0414 - exported
 from swarmlet.model.interpreter import Made
-
-
-def limits(**rules: Any) -> partial[Meta]:
-    """Return the limits of a field, which only requests have to keep: stored values outlive their limits.
-
-    ``manifests/body.py`` checks them, and makes error messages and a table of the manual from them.
-
-    Args:
-        rules: The arguments of :class:`msgspec.Meta`; ``flag``, the option that sets the field; ``takes``,
-            the accepted values in words, where the bounds alone say too little; ``private``, which keeps
-            the value out of errors.
-    """
-    words = {name: rules.pop(name) for name in ("flag", "takes", "private") if name in rules}
-    return partial(Meta, extra=words, **rules)
-
 
 #: Marks a field that the coordinator sets: a request cannot have it.
 SET_BY_COORDINATOR: Final = "set by the coordinator"
-#: A whole workload has to fit into 58 KiB; a script or a chain of certificates may be nearly all of it.
-_MOST_TEXT: Final = 56 * 1024
 #: A name that users give to what belongs to their workloads: a device, a secret, a volume.
 CALLED: Final = r"\A[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?\Z"
 #: A host name (RFC 1123); some programs also use underscores.
@@ -47,33 +35,13 @@ DAY_S: Final = 86400
 #: process from ``./``.
 SECRET_FILE: Final = r"\A(\.?/([^\0]*/)?)?(?!\.{1,2}\Z)[A-Za-z0-9._-]{1,255}\Z"  # noqa: S105 - a pattern
 
-Text = Annotated[
-    str,
-    limits(
-        max_length=_MOST_TEXT,
-        takes=f"a string of at most {_MOST_TEXT} characters (put longer content into a file on the node)",
-        private=True,
-    ),
-]
 Called = Annotated[
     str,
     limits(
         pattern=CALLED, takes="a name of lowercase letters, digits and inner . _ -, at most 63 characters"
     ),
 ]
-PathFromRoot = Annotated[
-    str, limits(max_length=1024, pattern=r"\A/", takes="a path that begins with /, at most 1024 characters")
-]
 PortNumber = Annotated[int, limits(ge=1, le=65535)]
-Variable = Annotated[str, limits(min_length=1, max_length=255)]
-User = Annotated[
-    str | None,
-    limits(
-        max_length=65,
-        pattern=r"\A[A-Za-z0-9_][A-Za-z0-9_.-]{0,31}(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,31})?\Z",
-        takes="a user name or id from the image, or user and group such as 1000:1000",
-    ),
-]
 
 
 class Mode(enum.StrEnum):
@@ -311,6 +279,8 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
         listing: The entries of ``initial``, if the volume follows each deployment of that folder.
         earlier: The folder that the volume began with before it had a listing.
         overwrite: A word that is new whenever the folder shall replace the files that are in conflict.
+        host_path: The folder of the node that it stands for, which nobody shares. It is not created on a node
+            that has files there.
     """
 
     name: Called
@@ -326,6 +296,7 @@ class Volume(msgspec.Struct, frozen=True, gc=False):
     listing: Listing | UnsetType = UNSET
     earlier: File | UnsetType = UNSET
     overwrite: Called | UnsetType = UNSET
+    host_path: PathFromRoot | UnsetType = UNSET
 
 
 class Folder(msgspec.Struct, frozen=True, gc=False):
@@ -494,6 +465,9 @@ class HostAccess(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         group_add: Further groups of its user.
         namespaces: The namespaces that it shares with the host.
         mounts: The paths of the host system that it mounts.
+        volumes: The network shares, and the volumes of the engine that no app created, which it mounts.
+        hooks: Whether its hooks may be privileged.
+        confined: Whether it stays in the usual sandbox, and gets nothing but ``volumes`` and ``hooks``.
     """
 
     privileged: bool = False
@@ -505,6 +479,9 @@ class HostAccess(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     group_add: _Options = ()
     namespaces: Annotated[tuple[HostNamespace, ...], limits(max_length=len(HostNamespace))] = ()
     mounts: Annotated[tuple[HostMount, ...], limits(max_length=32)] = ()
+    volumes: Annotated[tuple[EngineVolume, ...], limits(max_length=32)] = ()
+    hooks: bool = False
+    confined: bool = False
 
 
 #: The source of a :class:`HostMount` that means the socket of the node's engine, whichever that is.
@@ -541,6 +518,15 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         host: Its access to the host, which the node's owner and an administrator both have to allow.
         file_capabilities: Whether programs get the capabilities in their files, as ``ping`` needs them. It
             needs ``net_admin`` and a node that allows root, since setuid programs work then too.
+        dns: The DNS servers that it asks for names outside its application.
+        dns_search: The domains in which it looks for short names.
+        dns_opt: Options of its resolver, such as ``ndots:2``.
+        domain: The domain that follows its host name.
+        group_add: Further groups of its user.
+        read_only_devices: The entries of the workload's ``devices`` to which it may not write.
+        zone_files: The files with the node's time zone that it reads, by their paths in the container.
+        post_start: Commands that run in it after each start.
+        pre_stop: Commands that run in it before it gets its stop signal.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -596,6 +582,15 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     no_entrypoint: bool = False
     host: HostAccess | None = None
     file_capabilities: bool = False
+    dns: Addresses = ()
+    dns_search: Words = ()
+    dns_opt: Words = ()
+    domain: Annotated[str | None, limits(pattern=HOSTNAME, takes="a domain such as example.com")] = None
+    group_add: Words = ()
+    read_only_devices: _Options = ()
+    zone_files: ZoneFiles = msgspec.field(default_factory=dict)
+    post_start: Hooks = ()
+    pre_stop: Hooks = ()
 
 
 def as_hashed(packed: bytes) -> bytes:
@@ -671,6 +666,7 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         sidecar_of: The workload beside each of whose replicas it has one, in the network of that replica.
         restart_with: The names of others whose updates and restarts restart it too.
         image_health: Whether the health check of its image counts, if it has no ``health``.
+        networks: The networks that it joins; by default the one of its whole application.
     """
 
     names: Annotated[
@@ -682,6 +678,7 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     sidecar_of: Annotated[str | None, limits(pattern=HOSTNAME, takes="the name of another workload")] = None
     restart_with: Annotated[tuple[Annotated[str, limits(max_length=253)], ...], limits(max_length=64)] = ()
     image_health: ImageHealth | None = None
+    networks: Annotated[tuple[JoinedNetwork, ...], limits(max_length=16)] = ()
 
     def for_node(self) -> "Together":
         """Return it without the fields that nodes get in an assignment, and not in its specification."""

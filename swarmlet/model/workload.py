@@ -13,6 +13,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.causes import Cause
+from swarmlet.model.container_setup import PRE_STOP_S
 from swarmlet.model.devices import ASKED
 from swarmlet.model.names import LABEL_KEY, to_node_name
 from swarmlet.model.network_spec import MOST_DOMAINS, Domain, PodNetwork, Proxy
@@ -474,6 +475,8 @@ def privileges_of(spec: WorkloadFields) -> tuple[str, ...]:
         *(f"{namespace}: host" for namespace in host.namespaces),
         *(["network_mode: host"] if spec.network is Network.HOST else []),
         *dict.fromkeys(mount.source + (":ro" if mount.read_only else "") for mount in host.mounts),
+        *dict.fromkeys(volume.title + (":ro" if volume.read_only else "") for volume in host.volumes),
+        *(["privileged hooks"] if host.hooks else []),
     ) or ("the engine's default capabilities",)
 
 
@@ -625,7 +628,8 @@ def longest_stop_s(specs: Iterable[WorkloadSpec]) -> float:
     """Return the most seconds that workloads take to stop: those that depend on others go first."""
     unique = {spec.name: spec for spec in specs}.values()
     in_turn = sum(spec.stop_grace_s for spec in unique if spec.together and spec.together.after)
-    return in_turn + max((spec.stop_grace_s for spec in unique), default=0.0)
+    in_hooks = sum(PRE_STOP_S for spec in unique if spec.container and spec.container.pre_stop)
+    return in_turn + in_hooks + max((spec.stop_grace_s for spec in unique), default=0.0)
 
 
 class ClosedEnv(msgspec.Struct, frozen=True, gc=False):
@@ -642,7 +646,9 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     their change restarts nothing. Nor are ``order``, and ``kept``, which says that the coordinator reads all
     of its output. The node runs at most ``at_once`` tasks of the workload at a time; the others wait there.
     ``host_paths`` has the paths that its folders must have on the node, by their names, and
-    ``file_capabilities`` is that of its container: both count from the next start.
+    ``file_capabilities`` is that of its container: both count from the next start. With ``keeps_container``
+    a container that has ended starts again with its files. ``hands_over`` comes with a ``stop`` after which
+    the next assignment of the replica starts the same container.
     """
 
     assignment_id: str
@@ -657,6 +663,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     at_once: int | UnsetType = UNSET
     host_paths: dict[str, str] | UnsetType = UNSET
     file_capabilities: bool | UnsetType = UNSET
+    keeps_container: bool | UnsetType = UNSET
+    hands_over: bool | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):

@@ -29,6 +29,7 @@ from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
 from swarmlet.model.records import AssignmentRecord
@@ -127,6 +128,8 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         at_once=UNSET if member is None else tasks_at_once(member[1].facts),
         host_paths=host_paths(stored) or UNSET,
         file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
+        keeps_container=keeps_container(stored) or UNSET,
+        hands_over=(record.stop and is_permitted and hands_over(cluster, record)) or UNSET,
     )
 
 

@@ -17,7 +17,44 @@ import msgspec
 BASE_FORMAT: Final = 21
 #: The format that added each later struct (``Name``), field (``Name.field``) and value (``Name=value``).
 #: ``tests/unit/coordinator/store/test_formats.py`` fails until this is complete.
-ADDED: Final[Mapping[str, int]] = {}
+ADDED: Final[Mapping[str, int]] = {
+    "ContainerOptions.dns": 22,
+    "ContainerOptions.dns_search": 22,
+    "ContainerOptions.dns_opt": 22,
+    "ContainerOptions.domain": 22,
+    "ContainerOptions.group_add": 22,
+    "ContainerOptions.read_only_devices": 22,
+    "ContainerOptions.zone_files": 22,
+    "ContainerOptions.post_start": 22,
+    "ContainerOptions.pre_stop": 22,
+    "HostAccess.volumes": 22,
+    "HostAccess.hooks": 22,
+    "HostAccess.confined": 22,
+    "Together.networks": 22,
+    "Volume.host_path": 22,
+    "Hook": 22,
+    "Hook.command": 22,
+    "Hook.user": 22,
+    "Hook.directory": 22,
+    "Hook.env": 22,
+    "Hook.privileged": 22,
+    "JoinedNetwork": 22,
+    "JoinedNetwork.name": 22,
+    "JoinedNetwork.internal": 22,
+    "JoinedNetwork.subnet": 22,
+    "JoinedNetwork.gateway": 22,
+    "JoinedNetwork.ip_range": 22,
+    "JoinedNetwork.reserved": 22,
+    "JoinedNetwork.address": 22,
+    "JoinedNetwork.aliases": 22,
+    "EngineVolume": 22,
+    "EngineVolume.name": 22,
+    "EngineVolume.path": 22,
+    "EngineVolume.read_only": 22,
+    "EngineVolume.type": 22,
+    "EngineVolume.device": 22,
+    "EngineVolume.options": 22,
+}
 
 # msgspec resolves the annotations of a struct anew for each call.
 _list_fields: Final = functools.cache(msgspec.structs.fields)

@@ -61,7 +61,7 @@ _decoder: msgspec.msgpack.Decoder[JournalState] = msgspec.msgpack.Decoder(Journa
 
 def _is_private(state: JournalState) -> bool:
     specs = [replica.assignment.spec for replica in state.replicas]
-    return any(all_env(spec) for spec in specs if spec.env or spec.before)
+    return any(all_env(spec) for spec in specs if spec.env or spec.before or spec.container)
 
 
 class Journal:

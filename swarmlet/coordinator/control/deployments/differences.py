@@ -215,6 +215,7 @@ def _together(before: WorkloadSpec, after: WorkloadSpec) -> str:
         f"restarts with {_few(new.restart_with) or 'nothing'} from now on": old.restart_with
         != new.restart_with,
         "the health check defined in the image, if any": old.image_health != new.image_health,
+        "its networks": old.networks != new.networks,
     }
     return ", ".join(text for text, differs in texts.items() if differs)
 
