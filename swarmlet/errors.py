@@ -1329,6 +1329,12 @@ class Code:
         "this dashboard session has expired, or its link was already used",
         NOTHING, "press Enter in the terminal where  stratoswarm ui  is running, or run that command again, and open the new link",
     )
+    USER_SUSPENDED: Final = _entry(
+        "SWL-650", RefusedError, Exit.REFUSED,
+        "the user {name} is suspended, because the cluster was restored from a backup",
+        NOTHING,
+        "an administrator has to run  stratoswarm users resume {name}  (at first, on the coordinator's machine)",
+    )
     UNKNOWN_TOKEN: Final = _entry(
         "SWL-705", RefusedError, Exit.REFUSED,
         "authentication failed: the token is missing, expired, revoked, or from another cluster",

@@ -31,6 +31,7 @@ class CauseKind(enum.StrEnum):
     WAITING = "waiting"  # for the workload in ``fields["name"]``
     BLOCKED = "blocked"  # the workload in ``fields["name"]`` has failed
     NOT_LISTENING = "not-listening"  # it runs, and does not accept connections on its ports
+    NEWER_ON_NODE = "newer-on-node"  # its node has run a version that a restored cluster does not know
     NO_NAMES = "no-names"  # it runs, and does not find other services by name
 
 

@@ -639,6 +639,22 @@ class ClosedEnv(msgspec.Struct, frozen=True, gc=False):
     values: bytes
 
 
+class Lineage(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The place of an assignment's version in the history of its workload's name.
+
+    Attributes:
+        created_ms: The creation of the workload, in Unix milliseconds; it orders the workloads of one name.
+        version: The number of the version.
+        restore: The number of the last restore of the cluster that brought the workload back; else 0.
+        restored_version: The newest version of the workload in the backup of that restore.
+    """
+
+    created_ms: int
+    version: int
+    restore: int = 0
+    restored_version: int = 0
+
+
 class Assignment(msgspec.Struct, frozen=True, gc=False):
     """One replica on one node, as desired. ``epoch`` fences every older assignment of the same replica.
 
@@ -648,7 +664,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     ``host_paths`` has the paths that its folders must have on the node, by their names, and
     ``file_capabilities`` is that of its container: both count from the next start. With ``keeps_container``
     a container that has ended starts again with its files. ``hands_over`` comes with a ``stop`` after which
-    the next assignment of the replica starts the same container.
+    the next assignment of the replica starts the same container. By ``lineage`` a node notices a version that
+    is older than one that it has run.
     """
 
     assignment_id: str
@@ -665,6 +682,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     file_capabilities: bool | UnsetType = UNSET
     keeps_container: bool | UnsetType = UNSET
     hands_over: bool | UnsetType = UNSET
+    lineage: Lineage | UnsetType = UNSET
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):
