@@ -47,7 +47,9 @@ from swarmlet.workloads.resources.volumes import Volumes
 
 #: The id of a new container, and the engine's warnings.
 Created = tuple[str, tuple[str, ...]]
-CreateMember = Callable[[Assignment, dict[str, Any], str], Awaitable[Created | None]]
+#: Creates a container from the body of a request.
+Create = Callable[[dict[str, Any]], Awaitable[Created]]
+CreateMember = Callable[[Assignment, dict[str, Any], Create], Awaitable[Created | None]]
 
 
 class ContainerDriver:
@@ -99,7 +101,7 @@ class ContainerDriver:
         self.host_ports: tuple[tuple[int, int], ...] = ()
         #: Returns the login for the registry of a job's image.
         self.login: Callable[[Job], Awaitable[str | None]] | None = None
-        #: Creates a container that has service addresses, under a name; returns ``None`` for any other.
+        #: Creates a container that has service addresses; returns ``None`` for any other.
         self.create_member: CreateMember | None = None
 
     async def prepare(self, job: Job) -> None:
@@ -293,7 +295,8 @@ class ContainerDriver:
             async with self._strict.joined() as apart:
                 body["HostConfig"]["NetworkMode"] = apart
                 return await self._engine.create(body, name)
-        if self.create_member is not None and (created := await self.create_member(assignment, body, name)):
+        create = partial(self._engine.create, name=name)
+        if self.create_member is not None and (created := await self.create_member(assignment, body, create)):
             return created
         if not spec.together or spec.network is not Network.DEFAULT:
             return await self._engine.create(body, name)

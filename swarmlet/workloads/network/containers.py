@@ -17,7 +17,7 @@ from swarmlet.model.network_spec import CLUSTER_IPS
 from swarmlet.model.spec import Isolation
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers import identity
-from swarmlet.workloads.containers.driver import Created
+from swarmlet.workloads.containers.driver import Create, Created
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.socket_helper import FAILURES, reason_of
 from swarmlet.workloads.driver_protocol import Run
@@ -42,7 +42,7 @@ class ContainerAddresses:
         self._leaving: set[str] = set()
 
     async def create(
-        self, member: Member, assignment: Assignment, body: dict[str, Any], name: str
+        self, member: Member, assignment: Assignment, body: dict[str, Any], create: Create
     ) -> Created | None:
         """Create a container in the network of its application; return ``None`` if there can be none.
 
@@ -69,9 +69,7 @@ class ContainerAddresses:
             body["HostConfig"]["NetworkMode"] = networks.name_of(app)
             body["Labels"] = {identity.LABEL_APP: app, identity.LABEL_NAMES: ""} | body["Labels"]
             aliases = identity.aliases_of(assignment, spec.together.names) if spec.together else ()
-            return await self._parts.engine.create(
-                body | {"NetworkingConfig": networks.endpoint(app, address, aliases)}, name
-            )
+            return await create(body | {"NetworkingConfig": networks.endpoint(app, address, aliases)})
 
     def _add_hosts(
         self, member: Member, assignment: Assignment, address: str | None, body: dict[str, Any]

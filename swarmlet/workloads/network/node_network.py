@@ -35,7 +35,7 @@ from swarmlet.workloads.runner import Runner
 from swarmlet.workloads.tasks import guarded, lasting
 
 if TYPE_CHECKING:
-    from swarmlet.workloads.containers.driver import ContainerDriver, Created
+    from swarmlet.workloads.containers.driver import ContainerDriver, Create, Created
     from swarmlet.workloads.network.containers import ContainerAddresses
     from swarmlet.workloads.network.proxy_sockets import ProxySockets
     from swarmlet.workloads.processes.driver import ProcessDriver
@@ -182,14 +182,14 @@ class NodeNetwork:
         member = self.table.members.get(assignment.workload_id)
         return await self._of_containers().dial(member, assignment.spec, run, target)
 
-    async def _create(self, assignment: Assignment, body: dict[str, Any], name: str) -> Created | None:
+    async def _create(self, assignment: Assignment, body: dict[str, Any], create: Create) -> Created | None:
         spec, member = assignment.spec, self.table.members.get(assignment.workload_id)
         if member is None or not _has_own_network(spec):
             return None
         if spec.sidecar_of or (spec.together and spec.together.network_of):
             self._of_containers().add_variables(member, body)
             return None
-        return await self._of_containers().create(member, assignment, body, name)
+        return await self._of_containers().create(member, assignment, body, create)
 
     def _of_containers(self) -> ContainerAddresses:
         if self._containers is None:
