@@ -466,8 +466,9 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     ("ALTER TABLE assignment ADD COLUMN cause TEXT", "ALTER TABLE assignment ADD COLUMN exits TEXT"),
     # The domain at which the proxy serves the dashboard; empty for none.
     ("ALTER TABLE cluster ADD COLUMN dashboard TEXT NOT NULL DEFAULT ''",),
-    # No other tables: commands and specifications have the fields that formats.py lists for this format.
-    (),
+    # Whether a restore has suspended a user. Commands and specifications have the fields that formats.py
+    # lists for this format.
+    ("ALTER TABLE principal ADD COLUMN suspended INTEGER NOT NULL DEFAULT 0",),
 )
 
 VERSION: Final = len(MIGRATIONS)
