@@ -36,13 +36,14 @@ static long call(long number, long a, long b, long c, long d, long e) {
 #endif
 
 // The kernel's numbers that are the same on these processors.
-enum { AF_UNIX = 1, AF_INET = 2, AF_NETLINK = 16, SOCK_STREAM = 1, SOCK_RAW = 3, SOCK_SEQPACKET = 5, SOCK_NONBLOCK = 04000,
-       NETLINK_ROUTE = 0, NETLINK_SOCK_DIAG = 4, SOL_IP = 0, IP_TRANSPARENT = 19, SOL_SOCKET = 1, SCM_RIGHTS = 1,
+enum { AF_UNIX = 1, AF_INET = 2, AF_NETLINK = 16, SOCK_STREAM = 1, SOCK_DGRAM = 2, SOCK_RAW = 3, SOCK_SEQPACKET = 5,
+       SOCK_NONBLOCK = 04000, NETLINK_ROUTE = 0, NETLINK_SOCK_DIAG = 4, SOL_IP = 0, IP_TRANSPARENT = 19, SOL_SOCKET = 1, SCM_RIGHTS = 1,
        MSG_NOSIGNAL = 0x4000, O_RDWR = 2, POLLIN = 1, EIO = 5, EINVAL = 22 };
 
 enum request {
     TCP = 's',          // a TCP socket
     TRANSPARENT = 't',  // one that may bind any address
+    UDP = 'u',          // a UDP socket
     DIAGNOSIS = 'd',    // a socket that lists the sockets of this network
     HOSTS = 'h',        // the hosts file, which the containers of one network namespace share
     CONFIGURE = 'n',    // send the rest of the packet to rtnetlink
@@ -79,6 +80,7 @@ static long carry_out(long length) {
     switch (request[0]) {
     case TCP: return tcp_socket(0);
     case TRANSPARENT: return tcp_socket(1);
+    case UDP: return socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
     case DIAGNOSIS: return socket(AF_NETLINK, SOCK_RAW, NETLINK_SOCK_DIAG);
     case HOSTS: return call(OPENAT, 0, (long)"/etc/hosts", O_RDWR, 0, 0);
     case CONFIGURE: return configure(request + 1, length - 1);

@@ -44,7 +44,7 @@ type Backup = { name: string; app: string; made_ms: number; size: number; verifi
 
 type Fault = { line: number; path: string; text: string };
 type Arriving = { image: string; node: string; done?: number; total?: number };
-type Exposure = { kind: string; what: string; machine: string; address: string; public: boolean | null; is_new: boolean; note: string };
+type Exposure = { kind: string; what: string; machine: string; address: string; public: boolean | null; is_new: boolean; note: string; admits: string[] };
 type Change = {
   name: string; change: string; detail: string; workload_id: string; version: number; nodes: Record<string, number>; reason: string;
   remedy: string; unserved: Record<string, string>; domains?: Record<string, string>; left_volumes?: string[]; privileges?: string[];

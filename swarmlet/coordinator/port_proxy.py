@@ -13,10 +13,9 @@ import os
 import socket
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import islice
+from itertools import chain
 from typing import Any, NamedTuple
 
-from swarmlet import _native
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred
 from swarmlet.coordinator.host.local_agent import LocalAgent
@@ -24,7 +23,6 @@ from swarmlet.coordinator.nodes.port_connections import Backend, PortConnections
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import proxy_node
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.network_state import opens_ports
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -32,11 +30,13 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
+from swarmlet.link.port_gate import Gate
 from swarmlet.link.port_shares import PortShares, ShareKey
-from swarmlet.link.proxy_protocol import visitor_of
+from swarmlet.link.proxy_protocol import plain_host, visitor_of
 from swarmlet.link.published_sockets import Acceptor, open_port
 from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
 from swarmlet.model.address import ANY_IPV4
+from swarmlet.model.admission import PRIVATE, STAND_IN, Clients, choose_port_clients
 from swarmlet.model.health import Health
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.notes import Note
@@ -79,12 +79,24 @@ class Wanted(NamedTuple):
         target: The port of its replicas, or ``None`` for their own.
         address: The only address to listen on, or an empty text for that of the coordinator.
         proxy_protocol: Whether each connection begins with a header of that protocol.
+        clients: The clients that reach replicas on other machines.
+        clients_here: The clients that reach replicas on this machine.
     """
 
     workload_id: str
     target: int | None
     address: str = ""
     proxy_protocol: bool = False
+    clients: Clients = PRIVATE
+    clients_here: Clients = PRIVATE
+
+
+class RelayedPort(NamedTuple):
+    """A published port on which a follower listens, at ``address`` or else everywhere, for ``clients``."""
+
+    port: PublishedPort
+    address: str
+    clients: Clients
 
 
 class PortProxy:
@@ -124,6 +136,8 @@ class PortProxy:
         self.is_off = False
         #: Returns the workload that serves domains, if there is one.
         self.proxies: Callable[[], Sequence[WorkloadRecord]] = tuple
+        #: Returns the addresses from which the other coordinators connect.
+        self.relays: Callable[[], Clients] = tuple
 
     @property
     def bind(self) -> str:
@@ -211,9 +225,18 @@ class PortProxy:
             return False
         proxies = self.proxies()
         node = proxy_node(self._cluster, proxies)
-        member = self._cluster.groups.find(node.node_uid) if node else None
-        is_here = member is not None and member[1].facts.here
+        is_here = node is not None and self._is_here(node.node_uid)
         return is_here and (holder is None or holder.created_ms > proxies[0].created_ms)
+
+    def _is_here(self, node_uid: str) -> bool:
+        member = self._cluster.groups.find(node_uid)
+        return member is not None and member[1].facts.here
+
+    def runs_here(self, workload_id: str) -> bool:
+        """Return whether a workload has a replica on this machine, also between two copies of it."""
+        workload = self._cluster.workloads.get(workload_id)
+        reserved = workload.rollout.reserved.values() if workload else ()
+        return any(map(self._is_here, chain(self._cluster.replicas(workload_id).homes, reserved)))
 
     def refuse_shared(self, specs: Iterable[WorkloadSpec]) -> None:
         """Refuse programs that need a port of this machine that the coordinator publishes there.
@@ -381,17 +404,28 @@ class PortProxy:
 
     async def _accept(self, port: PublishedPort) -> None:
         def serve(client: socket.socket) -> asyncio.Task[None]:
-            backends, has_header = partial(self._backends, port, client), self._wanted[port].proxy_protocol
-            return self.spawn(
-                self.connections.forward(client, port.number, backends, proxy_protocol=has_header)
-            )
+            return self.spawn(self._forward(port, client, self._wanted[port].proxy_protocol))
+
+        def gate() -> Gate:
+            wanted = self._wanted.get(port, Wanted("", None))
+            is_wider = wanted.clients != wanted.clients_here and self.runs_here(wanted.workload_id)
+            return Gate(wanted.clients_here if is_wider else wanted.clients, self.relays())
 
         with (
             open_port(self._bind, port.number, self._wanted[port].address) as server,
             mark(server.getsockname()[0], port.number, Use.PUBLISHED),
         ):
             self.troubles.pop(port, None)
-            await self.acceptor.run(server, port.number, serve)
+            await self.acceptor.run(server, port.number, serve, gate)
+
+    async def _forward(self, port: PublishedPort, client: socket.socket, has_header: bool) -> None:
+        with client, contextlib.suppress(OSError):  # the client has left
+            host = plain_host(client.getpeername()[0])
+            is_relayed = host in self.relays()
+            backends = partial(self._backends, port, host, STAND_IN if is_relayed else visitor_of(client))
+            await self.connections.forward(
+                client, port.number, backends, proxy_protocol=has_header, is_relayed=is_relayed
+            )
 
     def spawn(self, connection: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Start the task of a connection, which :meth:`stop` ends."""
@@ -408,21 +442,25 @@ class PortProxy:
         """Yield the nodes of the healthy replicas of a workload."""
         return (one.node_uid for one in self._cluster.latest(workload_id).values() if self._is_well(one))
 
-    def _backends(self, port: PublishedPort, client: socket.socket) -> Iterator[Backend] | None:
-        """Return where a connection of a port may go; ``None`` when the port is closed."""
+    def _backends(self, port: PublishedPort, host: str, visitor: str) -> Iterator[Backend] | None:
+        """Return where the connection from ``host`` may go; ``None`` when the port is closed.
+
+        A container sees it come from ``visitor``.
+        """
         wanted = self._wanted.get(port)
         if wanted is None:
             return None
+        # A program that reads a header trusts it only from its own network.
+        shown = visitor if wanted.target and not wanted.proxy_protocol else ""
+        return (
+            self.backend(record, PortTarget(record.assignment_id, wanted.target, shown))
+            for record in self._next(port, wanted)
+            if self._gate_of(wanted, record).admits(host)
+        )
 
-        def backend(record: AssignmentRecord) -> Backend:
-            # A program that reads a header trusts it only from its own network.
-            is_shown = (
-                wanted.target and not wanted.proxy_protocol and opens_ports(self._cluster, record.node_uid)
-            )
-            visitor = visitor_of(client) if is_shown else ""
-            return self.backend(record, PortTarget(record.assignment_id, wanted.target, visitor))
-
-        return map(backend, self._next(port, wanted))
+    def _gate_of(self, wanted: Wanted, record: AssignmentRecord) -> Gate:
+        """Return who reaches a replica through a port."""
+        return Gate(wanted.clients_here if self._is_here(record.node_uid) else wanted.clients, self.relays())
 
     async def _pass_datagrams(self, port: PublishedPort) -> None:
         """Pass the datagrams of a port to one replica, from the first datagram on, while that is well."""
@@ -436,24 +474,36 @@ class PortProxy:
                     await arrived.wait()
                 finally:
                     loop.remove_reader(server)
-                for record in islice(self._next(port, self._wanted[port]), TRIES):
+                # More clients may reach a replica on this machine than one elsewhere.
+                records = self._next(port, self._wanted[port])
+                for record in sorted(records, key=lambda one: not self._is_here(one.node_uid))[:TRIES]:
                     if await self._joined(server, port, record):
                         break
                 else:
                     await asyncio.sleep(PAUSE_S)
 
     async def _joined(self, server: socket.socket, port: PublishedPort, record: AssignmentRecord) -> bool:
-        """Pass datagrams to a replica as long as it is well; return whether it took them at all."""
-        target = DatagramsTarget(record.assignment_id, self._wanted[port].target)
+        """Pass datagrams to a replica while it is well and has the same clients; return if it took any."""
+        wanted = self._wanted[port]
+        gate = self._gate_of(wanted, record)
+        admitted = gate.list_admitted()
+        target = DatagramsTarget(record.assignment_id, wanted.target, gate.admits_outsiders())
+
+        def is_current() -> bool:
+            is_same = (
+                self._wanted.get(port) == wanted and self._gate_of(wanted, record).list_admitted() == admitted
+            )
+            return is_same and self._is_well(record)
+
         here, there = socket.socketpair()
         with here, there:
             try:
                 async with self.connections.open_stream(record.node_uid, target) as node_stream:
-                    _native.listen_datagrams(there.fileno(), server.fileno())
+                    gate.listen_datagrams(there, server)
                     there.close()
                     carrying = asyncio.ensure_future(node_stream.carry(here.fileno(), here.fileno()))
                     try:
-                        while not carrying.done() and self._is_well(record):
+                        while not carrying.done() and is_current():
                             await asyncio.wait([carrying], timeout=_CHECK_S)
                     finally:
                         carrying.cancel()
@@ -519,11 +569,13 @@ def published_by(workload: WorkloadRecord, bind: str = ANY_IPV4) -> Iterator[tup
         if port_spec.publish is not None:
             target = port_spec.port if workload.spec.kind.has_own_network else None
             address, has_header = port_spec.address or usual, bool(port_spec.proxy_protocol)
-            yield place_of(port_spec), Wanted(workload.workload_id, target, address, has_header)
+            choose = partial(choose_port_clients, port_spec, is_guarded=bool(workload.spec.guarded))
+            clients = choose(runs_here=False), choose(runs_here=True)
+            yield place_of(port_spec), Wanted(workload.workload_id, target, address, has_header, *clients)
 
 
-def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[tuple[PublishedPort, bool]]:
-    """Return the published ports on which a follower listens, and whether each is for IPv4 alone.
+def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[RelayedPort]:
+    """Return the published ports on which a follower listens.
 
     A port with an address of its own is not meant for other machines, and a port that replicas need for
     themselves stays free for those that run beside the follower.
@@ -531,7 +583,7 @@ def forwarded_ports(workloads: Iterable[WorkloadRecord]) -> frozenset[tuple[Publ
     active = [workload for workload in workloads if not workload.stopping]
     needed = frozenset[int]().union(*(own_ports(workload.spec) for workload in active))
     return frozenset(
-        (port, wanted.address == ANY_IPV4)
+        RelayedPort(port, wanted.address, wanted.clients)
         for workload in active
         for port, wanted in published_by(workload)
         if wanted.address in {"", ANY_IPV4} and port.number not in needed

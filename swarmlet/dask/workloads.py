@@ -17,6 +17,7 @@ from swarmlet.client.functions.lease import LeasedWorkload
 from swarmlet.dask.failures import Trouble, not_started, trouble_of
 from swarmlet.dask.node_program import Settings
 from swarmlet.errors import Code, SwarmletError
+from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import Port
 from swarmlet.model.workload import Resources
 from swarmlet.model.workload_requests import SubmitRequest
@@ -38,7 +39,7 @@ class DaskWorkload:
 
     def __init__(self, api: Api, request: SubmitRequest, port: int, ports: range, node: str) -> None:
         """Submit it. If a ``node`` is given, it stays there for as long as that node can run it."""
-        request = replace(request, ports=(Port(publish=port),))
+        request = replace(request, ports=(Port(publish=port, visitors=ANYONE),))  # TLS admits only its peers
         self._api = api
         self._stopped = threading.Event()
         self._unpinned = request if node else None

@@ -35,23 +35,24 @@ def on_link(interface: int, network: str, source: str = "") -> bytes:
     return request(_NEW_ROUTE, head + way + (attribute(7, socket.inet_aton(source)) if source else b""))
 
 
+def make_local(network: str) -> bytes:
+    """Return ``ip route add local NETWORK dev lo``."""
+    address, _, length = network.partition("/")
+    return _local_route(socket.inet_aton(address), int(length or 32), _LOCAL_TABLE)
+
+
 def answers_stay_here(address: str) -> tuple[bytes, ...]:
-    """Return the messages that make an address local, and keep all packets from it on this host.
+    """Return the messages that keep all packets from a local address on this host.
 
     ::
 
-        ip route add local ADDRESS dev lo
         ip route add local default dev lo table 247
         ip rule add from ADDRESS lookup 247
     """
     packed = socket.inet_aton(address)
     rule = struct.pack("=8BI", socket.AF_INET, 0, 32, 0, _OWN_TABLE, 0, 0, 1, 0) + attribute(2, packed)
     priority = attribute(6, struct.pack("=I", _OWN_TABLE))
-    return (
-        _local_route(packed, 32, _LOCAL_TABLE),
-        _local_route(bytes(4), 0, _OWN_TABLE),
-        request(NEW_RULE, rule + priority),
-    )
+    return _local_route(bytes(4), 0, _OWN_TABLE), request(NEW_RULE, rule + priority)
 
 
 def _local_route(destination: bytes, length: int, table: int) -> bytes:

@@ -10,13 +10,15 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import Final, NoReturn
 
+from swarmlet.link.port_gate import Gate
 from swarmlet.link.port_shares import PortShares, ShareKey
+from swarmlet.link.proxy_protocol import plain_host
 from swarmlet.model.address import ANY_IPV4
 
 #: Most connections that wait in the kernel.
 BACKLOG: Final = 4096
 #: Python has this option of ip(7) from 3.12 on.
-_IP_PKTINFO: Final = 8
+IP_PKTINFO: Final = 8
 #: Idle seconds before the first keepalive probe of a peer, and seconds between probes. A peer that answers
 #: none of ``_PROBES`` has disappeared, as phones do.
 _IDLE_S: Final = 60
@@ -83,15 +85,25 @@ class Acceptor:
         self._holder = holder
         self._warnings = LimitWarnings(logger)
 
-    async def run(self, server: socket.socket, port: ShareKey, serve: _Serve) -> NoReturn:
-        """Let ``serve`` start a task for each connection within the port's share, until cancelled."""
+    async def run(
+        self, server: socket.socket, port: ShareKey, serve: _Serve, gate: Callable[[], Gate] | None = None
+    ) -> NoReturn:
+        """Let ``serve`` start a task for each connection within the port's share, until cancelled.
+
+        A client that the current ``gate`` does not admit is reset.
+        """
         loop = asyncio.get_running_loop()
         failed: asyncio.Future[NoReturn] = loop.create_future()
 
         def accept() -> None:
             try:
                 for _ in range(0 if failed.done() else _ACCEPTS):
-                    self.admit(server.accept()[0], port, serve)
+                    client, address = server.accept()
+                    if gate is None or gate().admits(host := plain_host(address[0])):
+                        self.admit(client, port, serve)
+                    else:
+                        reset(client)
+                        self._warnings.warn("a published port does not admit a client", port, client=host)
             except (BlockingIOError, ConnectionAbortedError):
                 pass
             except Exception as failure:  # noqa: BLE001 - the waiting task receives it
@@ -146,7 +158,7 @@ def _bind_udp(address: str, port: int) -> socket.socket:
         if server.family == socket.AF_INET6:
             server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         else:
-            server.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            server.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
         server.bind((address, port))
         return server
 

@@ -39,10 +39,14 @@ class CallerTarget(StreamTarget, frozen=True, tag="caller"):
 
 
 class DatagramsTarget(StreamTarget, frozen=True, tag="datagrams"):
-    """Datagrams to and from a UDP port of a replica; the bytes are as in ``native/core/src/datagrams.rs``."""
+    """Datagrams to and from a UDP port of a replica; the bytes are as in ``native/core/src/datagrams.rs``.
+
+    With ``has_outsiders``, some of the clients may have addresses that are not private.
+    """
 
     assignment_id: str
     port: int | None = None
+    has_outsiders: bool = False
 
 
 class ContentTarget(StreamTarget, frozen=True, tag="content"):

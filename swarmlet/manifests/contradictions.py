@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from swarmlet.manifests.domains import find_wrong_client
 from swarmlet.model import window
 from swarmlet.model.address import is_ip
 from swarmlet.model.cron import read
@@ -455,6 +456,14 @@ def _ports(request: SubmitRequest) -> Iterator[FieldFault]:
                 "ports",
                 f"ports.address is {fault}: it must be an IP address, and requires a published port",
                 "address: 127.0.0.1",
+            )
+        if entry.visitors and ((wrong := find_wrong_client(entry.visitors)) is not None or not entry.publish):
+            fault = "is set without publish" if wrong is None else f"has {wrong[:45]!r}"
+            yield FieldFault(
+                "ports",
+                f"ports.from {fault}: it requires a published port, and lists IP addresses, networks such as "
+                "192.168.0.0/16,  private  or  anyone",
+                "from: anyone",
             )
         if (entry.publish, entry.is_udp) in published:
             yield FieldFault("ports", f"ports publishes {entry.publish} twice", "publish each port only once")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from swarmlet.manifests.contradictions import FieldFault
-from swarmlet.manifests.domains import is_network, port_choices
+from swarmlet.manifests.domains import find_wrong_client, port_choices
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, is_private
 from swarmlet.model.spec import Isolation, Mode, Network
@@ -70,10 +70,10 @@ def _unreachable(request: SubmitRequest) -> Iterator[FieldFault]:
 
 
 def _of_domain(domain: Domain, field: str) -> Iterator[FieldFault]:
-    if (wrong := next((text for text in domain.visitors if not is_network(text)), None)) is not None:
+    if (wrong := find_wrong_client(domain.visitors)) is not None:
         detail = (
             f"the from list of {domain.name} has {wrong[:45]!r}, which is not an IP address or a network "
-            "such as 192.168.0.0/16"
+            "such as 192.168.0.0/16, nor  private  or  anyone"
         )
         yield FieldFault(f"{field}.from", detail, "from: [192.168.0.0/16]")
     if domain.key and not domain.certificate:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
 from swarmlet.manifests import body
 from swarmlet.model.address import is_ip
+from swarmlet.model.admission import WORDS
 from swarmlet.model.network_spec import DOMAIN, Domain, is_private
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
+#: The names that Traefik's manual and most files give to its entry points at ports 80 and 443.
+USUAL_ENTRY_POINTS: Final = frozenset({"web", "websecure", "web-secure", "http", "https"})
 _MOST_NAME: Final = 254
 #: The private endings that no public one resembles; ``lan`` is too near to ``land`` and ``loan``.
 _DISTINCT_ENDINGS: Final = ("local", "localhost", "internal")
@@ -103,6 +107,11 @@ def is_network(text: str) -> bool:
         return False
     most = 128 if ":" in address else 32
     return not slash or (re.match(r"(0|[1-9][0-9]{0,2})\Z", bits) is not None and int(bits) <= most)
+
+
+def find_wrong_client(clients: Iterable[str]) -> str | None:
+    """Return the first entry of a ``from`` list that is no IP address, no network and no known word."""
+    return next((text for text in clients if text not in WORDS and not is_network(text)), None)
 
 
 def port_choices(request: SubmitRequest) -> list[int]:

@@ -41,7 +41,8 @@ class Exposure(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
     ``public`` says whether a port listens on a globally routable address; it is ``None`` if that is not
     known, and for all but ports and domains. ``machine`` and ``address`` are empty if they are not known, or
-    are hidden from the user. ``is_new`` is false if the workload has the same there already.
+    are hidden from the user. ``is_new`` is false if the workload has the same there already. ``admits``
+    has the clients of a port or a domain, as in a ``from`` list.
     """
 
     kind: ExposureKind
@@ -51,6 +52,7 @@ class Exposure(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     public: bool | None = None
     is_new: bool = True
     note: str = ""
+    admits: tuple[str, ...] = ()
 
 
 class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):

@@ -6,7 +6,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from swarmlet.model.spec import HOSTNAME, Called, PortNumber, limits
+from swarmlet.model.spec import HOSTNAME, Called, Client, PortNumber, limits
 
 #: The most Services of a pod, ports of a Service, and domains of a workload.
 MOST_SERVICES: Final = 32
@@ -104,7 +104,7 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         path: The path that requests have, or lie below; the program gets it unchanged.
         exact: Whether paths below ``path`` are left to others.
         port: The port of the program; by default its ``port``, else the lowest at which it listens.
-        visitors: The addresses and networks that are let in; by default all.
+        visitors: The addresses and networks that are let in; ``model/admission.py`` has the default.
         certificate: The secret with its certificates and its key, as PEM; by default an authority issues one.
         key: The secret with the key, if that is another one.
         upstream: The protocol of the program.
@@ -117,7 +117,7 @@ class Domain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     ] = "/"
     exact: bool = False
     port: PortNumber | None = None
-    visitors: _Networks = msgspec.field(default=(), name="from")
+    visitors: Annotated[tuple[Client, ...], limits(max_length=64)] = msgspec.field(default=(), name="from")
     certificate: Called | None = None
     key: Called | None = None
     upstream: Upstream = Upstream.HTTP

@@ -41,6 +41,7 @@ Called = Annotated[
         pattern=CALLED, takes="a name of lowercase letters, digits and inner . _ -, at most 63 characters"
     ),
 ]
+Client = Annotated[str, limits(max_length=64, takes="an IP address, a network, private or anyone")]
 PortNumber = Annotated[int, limits(ge=1, le=65535)]
 
 
@@ -198,6 +199,7 @@ class Port(msgspec.Struct, frozen=True, gc=False):
         mdns: The name, before ``.local``, that announces the published port in the coordinator's network.
         protocol: Its protocol; TCP by default, and then it is not sent.
         proxy_protocol: Whether each connection to the published port begins with a header of PROXY version 2.
+        visitors: The clients that the published port admits; ``model/admission.py`` has the default.
     """
 
     port: PortNumber | None = None
@@ -207,11 +209,18 @@ class Port(msgspec.Struct, frozen=True, gc=False):
     address: Annotated[str, limits(max_length=45, takes="an IP address")] | UnsetType = UNSET
     protocol: PortProtocol | UnsetType = UNSET
     proxy_protocol: bool | UnsetType = UNSET
+    visitors: Annotated[tuple[Client, ...], limits(min_length=1, max_length=64)] | UnsetType = msgspec.field(
+        default=UNSET, name="from"
+    )
 
     @property
     def is_udp(self) -> bool:
         """Whether datagrams are passed on, not connections."""
         return self.protocol is PortProtocol.UDP
+
+    def format_number(self, number: int) -> str:
+        """Return one of its numbers with its protocol, as ``8080`` or ``53/udp``."""
+        return f"{number}/udp" if self.is_udp else str(number)
 
 
 class Pushed(msgspec.Struct, frozen=True, gc=False):

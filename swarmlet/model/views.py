@@ -364,6 +364,7 @@ class DomainView(msgspec.Struct, frozen=True, gc=False):
         issuer: The authority of its certificate.
         expires_ms: The end of its certificate.
         networks: The networks from which its containers get the requests.
+        admits: The clients that it admits, as in a ``from`` list.
     """
 
     name: str
@@ -375,6 +376,7 @@ class DomainView(msgspec.Struct, frozen=True, gc=False):
     issuer: str = ""
     expires_ms: int | None = None
     networks: tuple[str, ...] = ()
+    admits: tuple[str, ...] = ()
 
 
 class ProxyView(msgspec.Struct, frozen=True, gc=False):
@@ -458,6 +460,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     #: Published ports that do not lead to the workload now, and the reasons.
     unserved: dict[int, str] = msgspec.field(default_factory=dict)
     reached: str | UnsetType = UNSET  # the addresses of the other published ports, in words
+    #: The clients that the published ports admit, by their numbers (``53/udp``); lists lack it.
+    admits: dict[str, tuple[str, ...]] | UnsetType = UNSET
     agent_moved_to: int | UnsetType = UNSET  # the new port of the agent that gave one of them up
     network: NetworkView | UnsetType = UNSET  # lists lack it
     down: bool = False

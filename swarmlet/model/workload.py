@@ -201,6 +201,8 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         domains: The names under which the proxy passes requests to it.
         proxy: Whether it is that proxy.
         spread_by: Labels of nodes over whose values its replicas spread; by default the zone.
+        guarded: Whether its published ports and domains have the default clients of ``model/admission.py``.
+            Those of a workload that was stored without this field admit anyone.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -339,6 +341,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         ]
         | UnsetType
     ) = UNSET
+    guarded: Annotated[bool | UnsetType, SET_BY_COORDINATOR] = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -406,6 +409,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         pod=UNSET,
         domains=UNSET,
         spread_by=UNSET,
+        guarded=UNSET,
         proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
         lease_s=UNSET,
         one_per_core=UNSET,
@@ -423,9 +427,16 @@ def _without_start_details(spec: WorkloadSpec) -> WorkloadSpec:
     return spec
 
 
+def set_guard(workload: _Fields, *, is_guarded: bool = True) -> _Fields:
+    """Return a workload with ``guarded``, which only one with a published port or a domain has."""
+    is_open = workload.domains or any(port.publish for port in workload.ports)
+    return msgspec.structs.replace(workload, guarded=True if is_guarded and is_open else UNSET)
+
+
 def with_domains_of(workload: _Fields, other: WorkloadFields) -> _Fields:
-    """Return a workload with the domains of another."""
-    return msgspec.structs.replace(workload, domains=other.domains)
+    """Return a workload with the domains of another, and guarded if one of the two is."""
+    merged = msgspec.structs.replace(workload, domains=other.domains)
+    return set_guard(merged, is_guarded=bool(workload.guarded or other.guarded))
 
 
 def with_current_domains(earlier: _Fields, current: WorkloadFields) -> _Fields:
@@ -433,7 +444,7 @@ def with_current_domains(earlier: _Fields, current: WorkloadFields) -> _Fields:
     replace, domains = msgspec.structs.replace, current.domains
     ports = {(one.name, one.path): one.port for one in earlier.domains or ()}
     kept = domains and tuple(replace(one, port=ports.get((one.name, one.path), one.port)) for one in domains)
-    return replace(earlier, domains=kept)
+    return with_domains_of(earlier, replace(current, domains=kept))
 
 
 def with_schedule_of(workload: _Fields, other: WorkloadFields) -> _Fields:

@@ -16,6 +16,7 @@ from swarmlet.model.workload import (
     WorkloadFields,
     WorkloadSpec,
     secrets_in_variables,
+    set_guard,
 )
 
 #: The most workloads of one deployment.
@@ -84,7 +85,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
                 None if self.schedule is None else Schedule(self.schedule, self.timezone, self.overlap)
             ),
         }
-        return WorkloadSpec(**fields)
+        return set_guard(WorkloadSpec(**fields))
 
     def steps(self) -> tuple[Step, ...]:
         """Return the steps, each with a name, and with an image only if that is not the workload's."""

@@ -6,8 +6,9 @@ import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
+
 if TYPE_CHECKING:
-    from swarmlet.link.stream_targets import PortTarget
     from swarmlet.model.workload import Assignment
     from swarmlet.workloads.driver_protocol import Run, Settings
     from swarmlet.workloads.drivers import Drivers, Spawn
@@ -57,9 +58,14 @@ class LazyNetwork:
         if self._loaded is not None:
             self._loaded.clear()
 
-    async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
+    async def dial(
+        self, assignment: Assignment, run: Run, target: PortTarget | DatagramsTarget
+    ) -> socket.socket | None:
         """Return a connection to a replica from within its network, if the target asks for that."""
-        is_inside = target.visitor or target.by_name or assignment.spec.proxy
+        if isinstance(target, DatagramsTarget):
+            is_inside = target.has_outsiders and assignment.spec.kind.has_own_network
+        else:
+            is_inside = bool(target.visitor or target.by_name or assignment.spec.proxy)
         return await self.get().dial(assignment, run, target) if is_inside else None
 
     def _store(self, stored: bytes) -> None:

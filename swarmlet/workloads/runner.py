@@ -135,7 +135,9 @@ class Runner:
         #: Describes how much of a specification's files is here while one is being received.
         self.coming: Callable[[Iterable[File]], str] = lambda _: ""
         #: Connects to a replica from within its network, or returns ``None``.
-        self.dial: Callable[[Assignment, Run, PortTarget], Awaitable[socket.socket | None]] | None = None
+        self.dial: (
+            Callable[[Assignment, Run, PortTarget | DatagramsTarget], Awaitable[socket.socket | None]] | None
+        ) = None
         #: Waits at most some seconds for the connections to a run that this runner does not count.
         self.drain: Callable[[str, Run, float], Awaitable[None]] | None = None
         #: Ended replicas whose files or containers are still being removed.
@@ -232,8 +234,15 @@ class Runner:
             raise error(Code.EXEC_NOT_ALLOWED, node=self._node.name, workload=activity.spec.name)
         from swarmlet.workloads.streams import stream_router  # noqa: PLC0415 - most agents are never asked
 
+        dial = self.dial and partial(self.dial, activity.assignment)
+        if isinstance(target, DatagramsTarget):
+            inside = dial and await dial(activity.run, target)
+            with inside or await stream_router.open_datagrams(
+                activity.run, target.port, activity.spec
+            ) as made:
+                yield StreamDescriptors(made.fileno(), made.fileno(), stream_router.hung_up)
+            return
         if isinstance(target, PortTarget):
-            dial = self.dial and partial(self.dial, activity.assignment)
             permit = activity.connections.permits.issue() if target.reusable else None
             with (
                 activity.connections.counted(),

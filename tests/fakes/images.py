@@ -140,7 +140,8 @@ static void echo(int port) {
     for (;;) {
         socklen_t size = sizeof from;
         ssize_t length = recvfrom(server, data, sizeof data, 0, (struct sockaddr *)&from, &size);
-        int head = sprintf(answer, "%d ", ntohs(from.sin_port));
+        unsigned char *at = (unsigned char *)&from.sin_addr;
+        int head = sprintf(answer, "%d.%d.%d.%d:%d ", at[0], at[1], at[2], at[3], ntohs(from.sin_port));
         if (length < 0) continue;
         memcpy(answer + head, data, length);
         sendto(server, answer, head + length, 0, (struct sockaddr *)&from, size);

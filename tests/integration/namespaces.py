@@ -58,6 +58,10 @@ class Host:
         _ip("-n", self.namespace, "addr", "add", f"{address}/24", "dev", "eth0")
         self.address = address
 
+    def add_address(self, address: str) -> None:
+        """Give this host a further address, with the length of its network's prefix."""
+        _ip("-n", self.namespace, "addr", "add", address, "dev", "eth0", *["nodad"] * (":" in address))
+
     def mute(self, other: Host) -> None:
         """Lose whatever this host sends to another one, which is heard as before."""
         nobody = ["lladdr", "02:00:00:00:00:01", "nud", "permanent"]

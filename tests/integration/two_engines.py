@@ -19,7 +19,10 @@ from tests.integration.hostile import as_stranger
 
 @contextlib.contextmanager
 def two_engines(
-    directory: Path, of_right: dict[str, str] | None = None, **of_coordinator: str
+    directory: Path,
+    of_right: dict[str, str] | None = None,
+    allow: str = "docker,exec,ports",
+    **of_coordinator: str,
 ) -> Iterator[Home]:
     """Yield the cluster; both engines have a shell as its ``image``, and ``left`` is that agent.
 
@@ -27,9 +30,10 @@ def two_engines(
     """
     own.lacking("podman", "busybox", "catatonit", "nft", "newuidmap")
     with own.cell() as cell, shell_image() as image, home_in(directory) as home:
-        podman, allow = own.podman(cell, rootless=True), "docker,exec,ports"
+        podman = own.podman(cell, rootless=True)
         home.start_cluster(**of_coordinator)
         home.image = own.with_shell(cell, podman, image)
+        home.load_probe = lambda: own.loaded(cell, podman, directory)
         home.left = home.device("left", token=home.token("--allow", allow), host=home.behind_router("left"))
         (token := cell.place / "home/token").write_text(home.token("--allow", allow))
         token.chmod(0o600)

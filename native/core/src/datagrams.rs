@@ -3,6 +3,9 @@
 /// The most bytes of a datagram, which its length can say.
 pub const MOST: usize = u16::MAX as usize;
 
+/// The bit that is set in the number of a client whose address is not known to be private.
+pub const OUTSIDE: u32 = 1 << 31;
+
 /// Appends a datagram to `out`; returns false, and appends nothing, when it is too long.
 pub fn write(out: &mut Vec<u8>, client: u32, data: &[u8]) -> bool {
     let Ok(length) = u16::try_from(data.len()) else {

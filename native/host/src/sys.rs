@@ -21,7 +21,7 @@ use std::path::Path;
 pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_ports};
 pub use datagrams::{BATCH, Datagram, receive_datagrams, send_datagrams};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
-pub use replies::{Sender, receive_from, reply};
+pub use replies::{Sender, receive_from, reply, send_from};
 pub use tcp::{Delivery, delivery};
 
 /// Numbers of a child's own descriptors start here, so that none is in the way of 0, 1 and 2.

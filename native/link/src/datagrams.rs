@@ -4,6 +4,9 @@
 //! program can tell clients apart. Each side has a thread of its own, which ends with the stream. As on any network, a
 //! datagram is dropped when it cannot be passed on at once.
 
+mod gate;
+mod stand_ins;
+
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket as StdUdpSocket};
@@ -13,8 +16,11 @@ use std::time::{Duration, Instant};
 
 use mio::net::{UdpSocket, UnixStream};
 use mio::{Events, Interest, Poll, Registry, Token};
-use swarmlet_core::datagrams::{self, Reader};
+use swarmlet_core::datagrams::{self, OUTSIDE, Reader};
 use swarmlet_host::sys::{Sender, receive_from, reply};
+
+pub use gate::Gate;
+pub use stand_ins::StandIns;
 
 /// The longest silence after which a client is forgotten: its next datagram makes it a new one.
 const IDLE: Duration = Duration::from_secs(180);
@@ -25,6 +31,7 @@ const MOST_SOCKETS: usize = 512;
 const MOST_WAITING: usize = 1024 * 1024;
 /// Datagrams or reads before other descriptors have their turn.
 const TURNS: usize = 64;
+/// The socket of a client has that client's number as its token, and those of stand-ins have the next ones from `OUTSIDE`.
 const STREAM: Token = Token(usize::MAX - 1);
 const LISTENER: Token = Token(usize::MAX - 2);
 
@@ -90,11 +97,11 @@ trait Side {
     fn forget(&mut self, before: Instant);
 }
 
-/// Listens on `socket`, and passes datagrams to and from `stream` until that ends.
+/// Listens on `socket`, and passes the datagrams that `gate` admits to and from `stream` until that ends.
 ///
 /// # Errors
 /// The system has no thread or descriptor left.
-pub fn listen(stream: OwnedFd, socket: OwnedFd) -> io::Result<()> {
+pub fn listen(stream: OwnedFd, socket: OwnedFd, gate: Gate) -> io::Result<()> {
     let socket = StdUdpSocket::from(socket);
     socket.set_nonblocking(true)?;
     let poll = Poll::new()?;
@@ -103,6 +110,7 @@ pub fn listen(stream: OwnedFd, socket: OwnedFd) -> io::Result<()> {
         .register(&mut socket, LISTENER, Interest::READABLE)?;
     let side = Listening {
         socket,
+        gate,
         numbers: HashMap::new(),
         clients: HashMap::new(),
         last: 0,
@@ -112,14 +120,25 @@ pub fn listen(stream: OwnedFd, socket: OwnedFd) -> io::Result<()> {
 
 /// Passes datagrams between `stream` and a program at `target` until the stream ends.
 ///
+/// With `stand_ins`, outside clients reach the program through those alone.
+///
 /// # Errors
 /// The system has no thread or descriptor left.
-pub fn connect(stream: OwnedFd, target: SocketAddr) -> io::Result<()> {
+pub fn connect(
+    stream: OwnedFd,
+    target: SocketAddr,
+    mut stand_ins: Option<StandIns>,
+) -> io::Result<()> {
+    let poll = Poll::new()?;
+    if let Some(stand_ins) = &mut stand_ins {
+        stand_ins.register(poll.registry())?;
+    }
     let side = Connecting {
         target,
         sockets: HashMap::new(),
+        stand_ins,
     };
-    start(Poll::new()?, stream, side)
+    start(poll, stream, side)
 }
 
 fn start(poll: Poll, stream: OwnedFd, side: impl Side + Send + 'static) -> io::Result<()> {
@@ -188,6 +207,7 @@ fn make_room<T>(
 
 struct Listening {
     socket: UdpSocket,
+    gate: Gate,
     numbers: HashMap<Sender, u32>,
     clients: HashMap<u32, (Sender, Instant)>,
     last: u32,
@@ -200,9 +220,11 @@ impl Listening {
             {
                 self.numbers.remove(&quietest);
             }
-            self.last = self.last.wrapping_add(1);
-            self.numbers.insert(address, self.last);
-            self.last
+            self.last = self.last.wrapping_add(1) & !OUTSIDE;
+            let is_outside = self.gate.is_outside(address.address().ip());
+            let number = self.last | if is_outside { OUTSIDE } else { 0 };
+            self.numbers.insert(address, number);
+            number
         });
         self.clients.insert(number, (address, Instant::now()));
         number
@@ -221,6 +243,7 @@ impl Side for Listening {
     fn collect(&mut self, _token: Token, pipe: &mut Pipe, buffer: &mut [u8]) -> bool {
         for _ in 0..TURNS {
             match receive_from(&self.socket, buffer) {
+                Ok((_, address)) if !self.gate.admits(address.address().ip()) => {}
                 Ok((count, address)) => {
                     let number = self.number(address);
                     pipe.send(number, buffer.get(..count).unwrap_or_default());
@@ -243,6 +266,7 @@ impl Side for Listening {
 struct Connecting {
     target: SocketAddr,
     sockets: HashMap<u32, (UdpSocket, Instant)>,
+    stand_ins: Option<StandIns>,
 }
 
 impl Connecting {
@@ -260,6 +284,9 @@ impl Connecting {
 
 impl Side for Connecting {
     fn deliver(&mut self, registry: &Registry, client: u32, data: &[u8]) {
+        if let Some(stand_ins) = self.stand_ins.as_mut().filter(|_| client & OUTSIDE != 0) {
+            return stand_ins.deliver(client, data);
+        }
         if !self.sockets.contains_key(&client) {
             make_room(&mut self.sockets, MOST_SOCKETS, |entry| entry.1);
             let Ok(socket) = self.open(registry, client) else {
@@ -280,6 +307,9 @@ impl Side for Connecting {
         let Ok(client) = u32::try_from(token.0) else {
             return false;
         };
+        if let Some(stand_ins) = self.stand_ins.as_mut().filter(|_| client & OUTSIDE != 0) {
+            return stand_ins.collect(client & !OUTSIDE, pipe, buffer);
+        }
         let Some((socket, used)) = self.sockets.get_mut(&client) else {
             return false;
         };
@@ -298,6 +328,9 @@ impl Side for Connecting {
 
     fn forget(&mut self, before: Instant) {
         self.sockets.retain(|_, entry| entry.1 > before);
+        if let Some(stand_ins) = &mut self.stand_ins {
+            stand_ins.forget(before);
+        }
     }
 }
 
@@ -306,6 +339,14 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
+
+    fn open_gate() -> Gate {
+        Gate {
+            admitted: vec![(Ipv4Addr::UNSPECIFIED.into(), 0)],
+            private: Vec::new(),
+            relays: Vec::new(),
+        }
+    }
 
     fn program() -> StdUdpSocket {
         let socket = StdUdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -320,8 +361,8 @@ mod tests {
         let (here, there) = StdUnixStream::pair().unwrap();
         let (server, public) = (program(), program());
         let port = public.local_addr().unwrap();
-        listen(here.into(), public.into()).unwrap();
-        connect(there.into(), server.local_addr().unwrap()).unwrap();
+        listen(here.into(), public.into(), open_gate()).unwrap();
+        connect(there.into(), server.local_addr().unwrap(), None).unwrap();
         let clients: Vec<_> = (0..5).map(|_| program()).collect();
         for (number, client) in clients.iter().enumerate() {
             client.send_to(&[number as u8; 3], port).unwrap();
@@ -346,7 +387,7 @@ mod tests {
         let (here, there) = StdUnixStream::pair().unwrap();
         let public = program();
         let port = public.local_addr().unwrap();
-        listen(here.into(), public.into()).unwrap();
+        listen(here.into(), public.into(), open_gate()).unwrap();
         assert!(StdUdpSocket::bind(port).is_err());
         drop(there);
         let until = Instant::now() + Duration::from_secs(10);

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -14,7 +14,10 @@ from msgspec.structs import replace
 from swarmlet.client.api import Api
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.address import is_loopback
+from swarmlet.model.admission import PRIVATE, Clients, admits_anyone, describe_clients
 from swarmlet.model.deployment_view import Change, ChangeView, ExposureKind
+from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved_ports import closed_ports, on_nodes
@@ -29,6 +32,7 @@ _OPEN_S = 2.0
 _CERTIFICATE_S = 20.0
 #: How nodes say that nothing listens.
 _REFUSED = "connection refused"
+_TO_OPEN = "to admit anyone, use  x-public: true  (Compose),  from: anyone  (deploy file) or  run --public"
 
 
 def leads(ports: Iterable[Port]) -> str:
@@ -60,6 +64,8 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
         )
     if is_new and item.reached:
         reporter.say(f"{item.name} {about_addresses(item, item.reached)}")
+    for sentence in about_clients(item.admits or {}):
+        reporter.say(f"{item.name}: {sentence}")
     if is_new and item.network and item.network.node_ports:
         reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}")
     if item.unserved:
@@ -90,10 +96,24 @@ def about_addresses(item: WorkloadView, addresses: str) -> str:
     return f"is published at {addresses}, but is not listening yet"
 
 
+def about_clients(admits: Mapping[str, Clients], verb: str = "") -> Iterator[str]:
+    """Yield who can reach published ports, with one sentence for all ports that admit the same clients."""
+    for clients in dict.fromkeys(admits.values()):
+        numbers = [number for number in admits if admits[number] == clients]
+        subject = f"port{'s' * (len(numbers) > 1)} {few(numbers, 8)}"
+        state = verb or ("are" if numbers[1:] else "is")
+        way = f"; {_TO_OPEN}" if clients == PRIVATE else ""
+        yield f"{subject} {state} open to {describe_clients(clients)}{way}"
+
+
 def about_domain(domain: DomainView) -> str:
     """Return a sentence about a domain of a workload."""
     verbs = {DomainState.SERVED: "is served", DomainState.WAITING: "is not served yet"}
-    return f"{domain.url} {verbs.get(domain.state, 'is not served')}{': ' * bool(domain.why)}{domain.why}"
+    is_limited = domain.state is DomainState.SERVED and domain.admits and not admits_anyone(domain.admits)
+    state = verbs.get(domain.state, "is not served") + (
+        f" to {describe_clients(domain.admits)}" if is_limited else ""
+    )
+    return f"{domain.url} {state}{': ' * bool(domain.why)}{domain.why}"
 
 
 def _certified(api: Api, item: WorkloadView) -> WorkloadView:
@@ -146,10 +166,11 @@ def tell_domains(changes: Iterable[ChangeView], reporter: Reporter) -> None:
 
 
 def tell_public(changes: Iterable[ChangeView], reporter: Reporter) -> None:
-    """Name the ports of a dry run that would be open on a public address."""
+    """Say who could reach the ports of a dry run; warn of those that are open on the internet."""
     for change in changes:
-        for one in change.exposes or ():
-            if one.kind is ExposureKind.PORT and one.public:
+        others: dict[str, dict[str, Clients]] = {}
+        for one in (one for one in change.exposes or () if one.kind is ExposureKind.PORT):
+            if one.public and admits_anyone(one.admits):
                 where = f"on {one.machine} at the public address {one.address}"
                 note = f" ({one.note})" if one.note else ""
                 port = "any port" if one.what == "any" else f"port {one.what}"
@@ -157,6 +178,11 @@ def tell_public(changes: Iterable[ChangeView], reporter: Reporter) -> None:
                     reporter.warn(f"{change.name}: {port} would be open {where}{note}")
                 else:
                     reporter.say(f"{change.name}: {port} would stay open {where}{note}")
+            elif one.what != "any" and not is_loopback(one.address):
+                others.setdefault(one.machine, {})[one.what] = one.admits
+        for machine, admits in others.items():
+            for sentence in about_clients(admits, "would be"):
+                reporter.say(f"{change.name}: {machine and f'on {machine}, '}{sentence}")
 
 
 def check_free(api: Api, request: DeployRequest, reporter: Reporter) -> None:

@@ -12,7 +12,8 @@ from typing import Any, Final
 from swarmlet.coordinator.domains.certificates import KeyPair
 from swarmlet.coordinator.state.domains import DASHBOARD, Site, owner_of, place_of
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
-from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Proxy, Upstream
+from swarmlet.model.admission import PRIVATE, Clients, admits_anyone, choose_domain_clients, expand_words
+from swarmlet.model.network_spec import PROXY_FOLDER, PROXY_ROOT, Domain, Proxy, Upstream, is_private
 from swarmlet.model.proxy_workload import ADMIN_SOCKET, proxy_socket
 
 Json = dict[str, Any]
@@ -22,14 +23,24 @@ HOLD_S: Final = 10
 #: The requests that may be sent again, and so may use a connection that a replica is about to close.
 _REPEATABLE: Final = {"method": ["GET", "HEAD"]}
 _VISITOR: Final = "{http.vars.client_ip}"
+#: The headers by which tunnels, CDNs and other proxies name the client for which they connect.
+_FORWARDED: Final = ("X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip")
+_UNTRUSTED: Final = (
+    "this address does not accept requests through a proxy that is not listed in  domains on --behind"
+)
 
 
 def caddy_config(
-    proxy: Proxy, sites: Sequence[Site], brought: Mapping[str, KeyPair], dashboard: str = ""
+    proxy: Proxy,
+    sites: Sequence[Site],
+    brought: Mapping[str, KeyPair],
+    dashboard: str = "",
+    neighbours: Clients = (),
 ) -> Json:
     """Return the configuration; ``brought`` has the usable certificates from secrets, by their domains.
 
-    The domain of the ``dashboard`` comes before all sites, and plain HTTP only redirects there.
+    The domain of the ``dashboard`` comes before all sites, and plain HTTP only redirects there. The
+    ``neighbours`` count as private clients.
     """
     ordered = sorted(sites, key=_precedence)
     with_secret = {site.domain.name for site in sites if site.domain.certificate}
@@ -37,21 +48,29 @@ def caddy_config(
     named = [site for site in ordered if not site.domain.name.startswith("*")]
     wildcards, closing = ordered[len(named) :], _closing_routes(ordered)
 
-    def routes(of_site: Callable[[Proxy, Site], Json], of_dashboard: Iterable[Json]) -> list[Json]:
+    def secure_route(site: Site) -> Json:
+        return _route(site, _steps(proxy, site, neighbours))
+
+    def plain_route(site: Site) -> Json:
+        return _plain_route(proxy, site, _steps(proxy, site, neighbours))
+
+    def routes(of_site: Callable[[Site], Json], of_dashboard: Iterable[Json]) -> list[Json]:
         own = {
             "match": [{"host": [dashboard]}],
             "handle": [{"handler": "subroute", "routes": [*of_dashboard]}],
         }
         return [
             *([own] if dashboard else []),
-            *(of_site(proxy, one) for one in named),
+            *map(of_site, named),
             *closing,
-            *(of_site(proxy, one) for one in wildcards),
+            *map(of_site, wildcards),
         ]
 
-    secure = _server(
-        proxy, HTTPS_PORT, routes(_route, _forwarding(proxy, DASHBOARD, Upstream.HTTP)), ["h1", "h2"]
+    to_dashboard = (
+        *_refusals(proxy, Domain(dashboard), neighbours, is_guarded=True),
+        *_forwarding(proxy, DASHBOARD, Upstream.HTTP),
     )
+    secure = _server(proxy, HTTPS_PORT, routes(secure_route, to_dashboard), ["h1", "h2"])
     secure["listener_wrappers"].append({"wrapper": "tls"})
     return {
         "admin": {"listen": ADMIN_SOCKET},
@@ -59,7 +78,7 @@ def caddy_config(
             "http": {
                 "grace_period": "5s",
                 "servers": {
-                    "http": _server(proxy, HTTP_PORT, routes(_plain_route, [_redirect()]), ["h1"]),
+                    "http": _server(proxy, HTTP_PORT, routes(plain_route, [_redirect()]), ["h1"]),
                     "https": secure | {"tls_connection_policies": [{}]},
                 },
             },
@@ -133,14 +152,14 @@ def _matcher(site: Site) -> Json:
     return {"host": [name], **({"path": [below, f"{below}/*"]} if below else {})}
 
 
-def _plain_route(proxy: Proxy, site: Site) -> Json:
+def _plain_route(proxy: Proxy, site: Site, steps: Iterable[Json]) -> Json:
     """Return the route for plain HTTP: a public name redirects, unless a proxy in front has ended TLS."""
     if proxy.is_private(site.domain.name):
-        return _route(proxy, site)
+        return _route(site, steps)
     if not proxy.behind:
         return {"match": [_matcher(site)], **_redirect()}
     was_secure = {"remote_ip": {"ranges": [*proxy.behind]}, "header": {"X-Forwarded-Proto": ["https"]}}
-    return _route(proxy, site, {"match": [{"not": [was_secure]}], **_redirect()})
+    return _route(site, [{"match": [{"not": [was_secure]}], **_redirect()}, *steps])
 
 
 def _redirect() -> Json:
@@ -148,15 +167,32 @@ def _redirect() -> Json:
     return {"handle": [{"handler": "static_response", "status_code": "308", "headers": headers}]}
 
 
-def _route(proxy: Proxy, site: Site, *first: Json) -> Json:
-    steps = [*first, *_steps(proxy, site)]
-    return {"match": [_matcher(site)], "handle": [{"handler": "subroute", "routes": steps}]}
+def _route(site: Site, steps: Iterable[Json]) -> Json:
+    return {"match": [_matcher(site)], "handle": [{"handler": "subroute", "routes": [*steps]}]}
 
 
-def _steps(proxy: Proxy, site: Site) -> Iterator[Json]:
-    if site.domain.visitors:
-        strangers = {"not": [{"client_ip": {"ranges": [*site.domain.visitors]}}]}
-        yield {"match": [strangers], "handle": [_answer("403", "you are not allowed to access this address")]}
+def _refusals(proxy: Proxy, domain: Domain, neighbours: Clients, *, is_guarded: bool) -> Iterator[Json]:
+    """Yield the routes that answer the clients which a domain does not admit."""
+    clients = choose_domain_clients(domain, proxy, is_guarded=is_guarded)
+    if admits_anyone(clients):
+        return
+    trusted = [{"remote_ip": {"ranges": [*proxy.behind]}}] if proxy.behind else []
+    admitted = [
+        {"client_ip": {"ranges": expand_words(clients + (neighbours if PRIVATE[0] in clients else ()))}}
+    ]
+    # A name of  --private  may be a public one whose certificate the proxy in front has.
+    admitted += trusted if not (domain.visitors or is_private(domain.name)) else ()
+    yield {
+        "match": [{"not": admitted}],
+        "handle": [_answer("403", "you are not allowed to access this address")],
+    }
+    if is_guarded:  # a tunnel on the local network would let in the whole internet under its own address
+        forwarded = [{"header": {name: []}, **({"not": trusted} if trusted else {})} for name in _FORWARDED]
+        yield {"match": forwarded, "handle": [_answer("403", _UNTRUSTED)]}
+
+
+def _steps(proxy: Proxy, site: Site, neighbours: Clients) -> Iterator[Json]:
+    yield from _refusals(proxy, site.domain, neighbours, is_guarded=site.is_guarded)
     if site.is_closed:
         yield {"handle": [_answer("503", "the app at this address is not running")]}
         return

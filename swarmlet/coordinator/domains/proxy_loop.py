@@ -23,6 +23,7 @@ from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SetSecret
 from swarmlet.errors import SwarmletError
+from swarmlet.link.port_gate import read_neighbours
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.text import printable
 
@@ -90,9 +91,16 @@ class ProxyLoop:
         run = replica and (replica.assignment_id, replica.restarts)
         proxies, domains = (
             [row.spec.proxy for row in directory.proxies],
-            [(site.domain, site.is_closed) for site in directory.sites],
+            [(site.domain, site.is_closed, site.is_guarded) for site in directory.sites],
         )
-        return run, proxies, domains, self._services.cluster.dashboard, self._stored_changes
+        return (
+            run,
+            proxies,
+            domains,
+            self._services.cluster.dashboard,
+            self._stored_changes,
+            run and read_neighbours(),
+        )
 
     async def _round(self, inputs: object) -> bool:
         """Configure the proxy and look at its certificates; return whether nothing is missing."""
@@ -132,7 +140,9 @@ class ProxyLoop:
                 faults[name] = str(fault)
         claims = await ingress_paths(self._services)
         routed, status.claimed = with_closed(sites, claims), tuple(domain for _, domain in claims)
-        while refusal := await _refusal_of(client, caddy_config(proxy, routed, brought, dashboard)):
+        while refusal := await _refusal_of(
+            client, caddy_config(proxy, routed, brought, dashboard, read_neighbours())
+        ):
             pair, why = refused_pair(refusal, brought)
             if pair is None:
                 status.trouble = f"Caddy rejected its configuration: {why}"

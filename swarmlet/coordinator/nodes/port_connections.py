@@ -82,8 +82,12 @@ class PortConnections:
         backends: Callable[[], Iterable[Backend] | None],
         *,
         proxy_protocol: bool = False,
+        is_relayed: bool = False,
     ) -> None:
-        """Forward a connection to the first of ``backends()`` that takes it; ``None`` is a closed port."""
+        """Forward a connection to the first of ``backends()`` that takes it; ``None`` is a closed port.
+
+        A connection that ``is_relayed`` comes from another coordinator, whose client is not known.
+        """
 
         def attempts() -> list[Attempt] | None:
             chosen = self._choose(client, port, backends())
@@ -95,7 +99,7 @@ class PortConnections:
 
         with client, contextlib.suppress(OSError):  # a timeout too
             prepare(client)
-            header = header_of(client) if proxy_protocol else b""
+            header = header_of(client, is_relayed=is_relayed) if proxy_protocol else b""
             await in_rounds(attempts)
 
     async def join(self, service: str, caller: Backend, replica: Backend, permit: Permit | None) -> bool:

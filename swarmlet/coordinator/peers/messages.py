@@ -22,8 +22,10 @@ from swarmlet.coordinator.http.connection_origins import opener
 from swarmlet.coordinator.peers.connections import HEARTBEAT_S, LONGEST, PATH, WAITING
 from swarmlet.errors import SwarmletError
 from swarmlet.link.outbox import Outbox
+from swarmlet.model.address import is_ip, is_loopback
 from swarmlet.model.compatibility import OLDEST_RELEASE, is_supported, mismatch_error
 from swarmlet.model.digest import sha256_hex
+from swarmlet.tokens.check import portless
 
 #: The header by which coordinators recognise each other.
 HEADER: Final = "Swarmlet-Group"
@@ -62,6 +64,8 @@ class PeerServer:
         self._lines: dict[int, Outbox[bytes]] = {}
         #: The version of each member that has connected.
         self.versions: dict[int, str] = {}
+        #: The address from which each member has connected last.
+        self._hosts: dict[int, str] = {}
         self._open: dict[web.Application, set[asyncio.Transport]] = {}
 
     def knows(self, request: web.Request) -> bool:
@@ -116,6 +120,11 @@ class PeerServer:
         """Return the members that have opened a connection."""
         return frozenset(self._lines)
 
+    def list_hosts(self) -> tuple[str, ...]:
+        """Return the IP addresses from which the connected members on other machines reach this one."""
+        hosts = (self._hosts.get(number, "") for number in self._lines)
+        return tuple(sorted(host for host in hosts if is_ip(host) and not is_loopback(host)))
+
     def refuses(self, number: int) -> bool:
         """Return whether a member is too old to share the log with this coordinator. For any thread."""
         return not is_supported(self.versions.get(number, __version__))
@@ -138,6 +147,7 @@ class PeerServer:
             return web.Response(status=403)
         if isinstance(visitor, Visitor):
             visitor.proven()
+            self._hosts[int(member)] = portless(visitor.seen)
         self._record_version(int(member), request.headers.get(VERSION, ""), request.remote or "")
         if self.refuses(int(member)):
             return web.Response(status=409)

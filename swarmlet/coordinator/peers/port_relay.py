@@ -17,19 +17,20 @@ from typing import TYPE_CHECKING, Final, NoReturn
 from swarmlet import _native
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.tasks import cancel_all
-from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports, is_taken_tcp, why_closed
+from swarmlet.coordinator.port_proxy import RelayedPort, forwarded_ports, is_taken_tcp, why_closed
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import SwarmletError
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.interfaces import own_addresses
+from swarmlet.link.port_gate import Gate
 from swarmlet.link.published_sockets import (
     Acceptor,
     is_broken,
     open_port,
     prepare,
 )
-from swarmlet.model.address import ANY_IPV4, is_loopback, parse_address
+from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.coordinators import CoordinatorRecord
 from swarmlet.system.open_files import most_connections
 from swarmlet.system.port_holders import Use, mark
@@ -79,20 +80,19 @@ class Forwarding:
             min(MOST_CONNECTIONS, most_connections() // 2), logger
         )  # each has two sockets
         self._seen_record = -1
-        self._ports: frozenset[tuple[PublishedPort, bool]] = frozenset()
+        self._ports: frozenset[RelayedPort] = frozenset()
 
     async def run(self) -> NoReturn:
         """Serve the published ports until cancelled; they are free again once this has ended."""
-        servers: dict[tuple[PublishedPort, bool], asyncio.Task[None]] = {}
+        servers: dict[RelayedPort, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             while True:
                 with contextlib.suppress(SwarmletError):  # the ports stay as they are
                     await self._read_ports()
                 for closed in servers.keys() - self._ports:
                     servers.pop(closed).cancel()
-                for port, is_ipv4 in self._ports - servers.keys():
-                    address = ANY_IPV4 if is_ipv4 else ""
-                    servers[port, is_ipv4] = tasks.create_task(self._serve(port, address, tasks))
+                for opened in self._ports - servers.keys():
+                    servers[opened] = tasks.create_task(self._serve(opened, tasks))
                 await asyncio.sleep(_LOOK_S)
 
     async def _read_ports(self) -> None:
@@ -107,15 +107,16 @@ class Forwarding:
                 ports = frozenset()
         self._seen_record, self._ports = record, ports
 
-    async def _serve(self, port: PublishedPort, address: str, tasks: asyncio.TaskGroup) -> None:
+    async def _serve(self, relayed: RelayedPort, tasks: asyncio.TaskGroup) -> None:
         """Serve a port; one that cannot be opened is tried again and again."""
+        port, address, gate = relayed.port, relayed.address, Gate(relayed.clients)
         logged = None
         while True:
             try:
                 await (
-                    self._pass_datagrams(port.number, address)
+                    self._pass_datagrams(port.number, address, gate)
                     if port.is_udp
-                    else self._accept(port.number, address, tasks)
+                    else self._accept(port.number, address, gate, tasks)
                 )
             except OSError as failure:
                 if is_taken_tcp(port, failure) and await self._agent.give_up(self._bind, port.number):
@@ -126,16 +127,16 @@ class Forwarding:
                 logged = failure.errno
                 await asyncio.sleep(_LOOK_S)
 
-    async def _accept(self, port: int, address: str, tasks: asyncio.TaskGroup) -> NoReturn:
+    async def _accept(self, port: int, address: str, gate: Gate, tasks: asyncio.TaskGroup) -> NoReturn:
         with (
             open_port(self._bind, port, address) as server,
             mark(server.getsockname()[0], port, Use.PUBLISHED),
         ):
             await self._acceptor.run(
-                server, port, lambda client: tasks.create_task(self._forward(client, port))
+                server, port, lambda client: tasks.create_task(self._forward(client, port)), lambda: gate
             )
 
-    async def _pass_datagrams(self, port: int, address: str) -> NoReturn:
+    async def _pass_datagrams(self, port: int, address: str, gate: Gate) -> NoReturn:
         """Pass datagrams to the same port of each leader in turn, and its answers back."""
         with open_port(self._bind, port, address, is_udp=True) as server:
             while True:
@@ -143,7 +144,7 @@ class Forwarding:
                 if leader is not None:
                     loop = asyncio.get_running_loop()
                     addresses = await loop.getaddrinfo(_host(leader), port, type=socket.SOCK_DGRAM)
-                    with _relayed(server, str(addresses[0][4][0]), port):
+                    with _relayed(server, gate, str(addresses[0][4][0]), port):
                         while self._group.leader() == leader:  # noqa: ASYNC110 - its address may change too
                             await asyncio.sleep(_PAUSE_S)
                 await asyncio.sleep(_PAUSE_S)
@@ -186,13 +187,13 @@ def _host(coordinator: CoordinatorRecord) -> str:
 
 
 @contextlib.contextmanager
-def _relayed(server: socket.socket, host: str, port: int) -> Iterator[None]:
+def _relayed(server: socket.socket, gate: Gate, host: str, port: int) -> Iterator[None]:
     """Relay the datagrams of a socket to an address during a block, from one socket for each client."""
     listening, connecting = socket.socketpair()
     with connecting:
         try:
             with listening:
-                _native.listen_datagrams(listening.fileno(), server.fileno())
+                gate.listen_datagrams(listening, server)
             _native.connect_datagrams(connecting.fileno(), host, port)
             yield
         except _native.NativeError as failure:

@@ -47,6 +47,11 @@ class Site(NamedTuple):
         """Whether it only keeps its requests from a shorter path, since no workload is to get them."""
         return all(backend.row.stopping for backend in self.target.backends)
 
+    @property
+    def is_guarded(self) -> bool:
+        """Whether it has today's default for its clients, which one of its workloads is enough to give it."""
+        return any(backend.row.spec.guarded for backend in self.target.backends)
+
 
 def owner_of(spec: WorkloadSpec) -> tuple[str, str]:
     """Return to whom the domains of a workload belong: its application, or else itself."""

@@ -284,12 +284,19 @@ class NetworkState:
         member = self._cluster.groups.find(node_uid)
         if member is None or member[1].facts.here:
             return
+        # An outdated agent would open a port to anyone, whatever its list of clients says.
+        is_outdated = bool(self._cluster.agents[node_uid].update_step)
         for row in running:
             for port in () if row.stopping else row.spec.ports:
                 is_anywhere = (
                     not port.address or port.address in {ANY_IPV4, "::"} or is_loopback(port.address)
                 )
-                if port.publish and port.publish not in needed and is_anywhere:
+                if (
+                    port.publish
+                    and port.publish not in needed
+                    and is_anywhere
+                    and not (is_outdated and port.visitors)
+                ):
                     target = port.port if row.spec.kind.has_own_network else None
                     yield net.NodePort(row.workload_id, replace(port, port=target, mdns="", host=None))
 

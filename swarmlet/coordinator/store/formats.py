@@ -18,6 +18,8 @@ BASE_FORMAT: Final = 21
 #: The format that added each later struct (``Name``), field (``Name.field``) and value (``Name=value``).
 #: ``tests/unit/coordinator/store/test_formats.py`` fails until this is complete.
 ADDED: Final[Mapping[str, int]] = {
+    "Port.from": 22,
+    "WorkloadSpec.guarded": 22,
     "ContainerOptions.dns": 22,
     "ContainerOptions.dns_search": 22,
     "ContainerOptions.dns_opt": 22,

@@ -16,6 +16,7 @@ from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.views.network import reached
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import HTTP_PORT, HTTPS_PORT
+from swarmlet.model.admission import choose_domain_clients
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, Proxy
@@ -159,6 +160,7 @@ class Domains:
             certificate.issuer if certificate else "",
             certificate.expires_ms if certificate else None,
             tuple(sorted({report.subnet for report in reports} - {""})),
+            choose_domain_clients(domain, self._proxy, is_guarded=site.is_guarded),
         )
 
     def _proxy_verdict(self) -> _Verdict:

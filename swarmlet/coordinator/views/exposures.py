@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.model.address import ANY_IPV4, is_ip, is_loopback
+from swarmlet.model.admission import ANYONE, choose_domain_clients, choose_port_clients
 from swarmlet.model.deployment_view import Exposure, ExposureKind
 from swarmlet.model.devices import asked
-from swarmlet.model.network_spec import is_private
+from swarmlet.model.network_spec import Proxy, is_private
 from swarmlet.model.spec import Network, Port
 from swarmlet.model.workload import WorkloadSpec, own_ports, privileges_of
 
@@ -28,6 +30,7 @@ class Machine(NamedTuple):
         bind: The address at which it opens a port that names none.
         opens_ports: Whether it is a node that opens the published ports of its replicas.
         note: What a user needs to know about its ports.
+        is_leader: Whether it is the machine of the leading coordinator.
     """
 
     name: str = ""
@@ -36,6 +39,7 @@ class Machine(NamedTuple):
     bind: str = ANY_IPV4
     opens_ports: bool = False
     note: str = ""
+    is_leader: bool = False
 
 
 class Entrances(NamedTuple):
@@ -44,6 +48,7 @@ class Entrances(NamedTuple):
     leader: Machine
     followers: Sequence[Machine]
     proxy: Machine
+    proxy_options: Proxy = Proxy()
 
 
 def exposures(
@@ -51,13 +56,13 @@ def exposures(
 ) -> tuple[Exposure, ...]:
     """Return all that a workload has on these nodes; what it had ``before`` is not new."""
     nodes = nodes or [Machine(note="no node is chosen yet")]
-    found = (*_ports(spec, nodes, entrances), *_domains(spec, entrances.proxy), *_grants(spec, nodes))
+    found = (*_ports(spec, nodes, entrances), *_domains(spec, entrances), *_grants(spec, nodes))
     old = {*map(_identity, before)}
     return tuple(replace(one, is_new=_identity(one) not in old) for one in dict.fromkeys(found))
 
 
 def _identity(one: Exposure) -> tuple[str, ...]:
-    return one.kind, one.what, one.machine, one.address
+    return one.kind, one.what, one.machine, one.address, *one.admits
 
 
 def _ports(spec: WorkloadSpec, nodes: Sequence[Machine], entrances: Entrances) -> Iterator[Exposure]:
@@ -65,16 +70,16 @@ def _ports(spec: WorkloadSpec, nodes: Sequence[Machine], entrances: Entrances) -
     for port in spec.ports:
         address = port.address or ""
         if port.publish:
-            what = _number(port.publish, port)
-            yield _opened(ExposureKind.PORT, what, entrances.leader, address)
+            opened = partial(_published, port, is_guarded=bool(spec.guarded))
+            yield opened(entrances.leader, runs_here=any(node.is_leader for node in nodes))
             if port.publish not in taken and address in {"", ANY_IPV4}:
-                yield from (_opened(ExposureKind.PORT, what, one, address) for one in entrances.followers)
+                yield from (opened(one, runs_here=False) for one in entrances.followers)
             if port.publish not in taken and (address in _ANYWHERE or is_loopback(address)):
                 why = "this node has the ports permission"
                 opening = (node for node in nodes if node.opens_ports)
-                yield from (_opened(ExposureKind.PORT, what, node, address, why) for node in opening)
+                yield from (opened(node, why, runs_here=True) for node in opening)
         if port.host:
-            what = _number(port.host, port)
+            what = port.format_number(port.host)
             yield from (_opened(ExposureKind.PORT, what, node, why="it is a host port") for node in nodes)
     if spec.network is Network.HOST:
         why = "host networking opens every port that the program listens on"
@@ -84,14 +89,18 @@ def _ports(spec: WorkloadSpec, nodes: Sequence[Machine], entrances: Entrances) -
         yield from (_opened(ExposureKind.PORT, str(spec.port), node, why=why) for node in nodes)
 
 
-def _number(number: int, port: Port) -> str:
-    return f"{number}/udp" if port.is_udp else str(number)
+def _published(port: Port, machine: Machine, why: str = "", *, is_guarded: bool, runs_here: bool) -> Exposure:
+    opened = _opened(
+        ExposureKind.PORT, port.format_number(port.publish or 0), machine, port.address or "", why
+    )
+    return replace(opened, admits=choose_port_clients(port, is_guarded=is_guarded, runs_here=runs_here))
 
 
-def _domains(spec: WorkloadSpec, proxy: Machine) -> Iterator[Exposure]:
+def _domains(spec: WorkloadSpec, entrances: Entrances) -> Iterator[Exposure]:
     for domain in spec.domains or ():
-        why = f"only for visitors from {', '.join(domain.visitors)}" if domain.visitors else ""
-        yield _opened(ExposureKind.DOMAIN, domain.name + domain.path.removesuffix("/"), proxy, why=why)
+        opened = _opened(ExposureKind.DOMAIN, domain.name + domain.path.removesuffix("/"), entrances.proxy)
+        clients = choose_domain_clients(domain, entrances.proxy_options, is_guarded=bool(spec.guarded))
+        yield replace(opened, admits=clients)
 
 
 def _grants(spec: WorkloadSpec, nodes: Sequence[Machine]) -> Iterator[Exposure]:
@@ -116,7 +125,15 @@ def _opened(kind: ExposureKind, what: str, machine: Machine, asked_for: str = ""
     """Return a port of a machine at the address that the workload has asked for, if any."""
     address, is_public, doubt = _reach(machine, asked_for)
     note = "; ".join(filter(None, (why, machine.note, doubt)))
-    return Exposure(kind=kind, what=what, machine=machine.name, address=address, public=is_public, note=note)
+    return Exposure(
+        kind=kind,
+        what=what,
+        machine=machine.name,
+        address=address,
+        public=is_public,
+        note=note,
+        admits=ANYONE,
+    )
 
 
 def _reach(machine: Machine, asked_for: str) -> tuple[str, bool | None, str]:

@@ -7,10 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec.structs import asdict, replace
 
+from swarmlet.manifests.deploy_file.domains import TRUTH
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.short_forms import published
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.address import ANY_IPV4
+from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import Port
 
 #: The holders of published ports, by number and by whether they are for UDP.
@@ -99,28 +101,58 @@ def at_address(entries: Iterable[Value], address: str) -> list[Value]:
     ]
 
 
-def with_proxy_protocol(workload: Value, targets: Collection[Value], faults: list[Fault]) -> Value:
-    """Return a workload whose published TCP ports have ``proxy_protocol`` if they lead to ``targets``."""
+def apply_port_options(
+    workload: Value, proxied: Collection[Value], public: Value | None, faults: list[Fault]
+) -> Value:
+    """Return a workload whose published ports have the options that its service asks for.
+
+    Args:
+        workload: The workload, with its ports in the short form.
+        proxied: The TCP ports of the container that get a header of the PROXY protocol.
+        public: The value of ``x-public``: true, or the ports of the container that admit anyone.
+        faults: Gets the values that name no port of the service.
+    """
     fields = parts_of(workload)
     entries = dict(enumerate(items_of(fields.get("ports"))))
     ports = {
-        position: published(text_of(entry))
-        for position, entry in entries.items()
-        if targets and _place(entry)
+        at: published(text_of(entry))
+        for at, entry in entries.items()
+        if (proxied or public) and _place(entry)
     }
-    for target in targets:
-        found = [at for at, port in ports.items() if str(port.port) == text_of(target) and not port.is_udp]
+    options: dict[int, dict[str, Value]] = {}
+
+    def add_option(target: Value, name: str, text: str, among: Mapping[int, Port], kind: str) -> None:
+        found = [at for at, port in among.items() if str(port.port) == text_of(target)]
         if not found:
             faults.append(
                 target.fault(
-                    "the value must be a TCP port of the container that is listed in  ports,  such as 80"
+                    f"the value must be {kind} of the container that is listed in  ports,  such as 80"
                 )
             )
-        for position in found:
-            given = asdict(ports[position]) | {"proxy_protocol": "true"}
-            parts = {name: target._replace(content=str(value)) for name, value in given.items() if value}
-            entries[position] = entries[position]._replace(content=parts)
-    if not ports:
+        for at in found:
+            options.setdefault(at, {})[name] = target._replace(content=text)
+
+    for target in proxied:
+        add_option(
+            target,
+            "proxy_protocol",
+            "true",
+            {at: one for at, one in ports.items() if not one.is_udp},
+            "a TCP port",
+        )
+    for_all = TRUTH.get(text_of(public).lower())
+    for target in items_of(public) if for_all is None else ():
+        add_option(target, "from", ANYONE[0], ports, "true, or a port")
+    for at in ports if public and for_all else ():
+        options.setdefault(at, {})["from"] = entries[at]._replace(content=ANYONE[0])
+    for at, added in options.items():
+        given = {
+            name: entries[at]._replace(content=str(value))
+            for name, value in asdict(ports[at]).items()
+            if value
+        }
+        entries[at] = entries[at]._replace(content=given | added)
+    if not options:
         return workload
     return workload._replace(
         content={**fields, "ports": fields["ports"]._replace(content=[*entries.values()])}

@@ -21,11 +21,12 @@ from swarmlet.manifests.kubernetes.drafts import Sources
 from swarmlet.manifests.kubernetes.ingress_domains import check_ingress
 from swarmlet.manifests.kubernetes.names import HELM_RELEASE, Key, Manifest, app_of, secret_name
 from swarmlet.manifests.kubernetes.namespaces import Namespace, Options
+from swarmlet.manifests.kubernetes.network_policies import NETWORK_POLICY, check_policy
 from swarmlet.manifests.kubernetes.object_reader import Effect, Part, Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, Pod, data_of, pod_in, row_of
 from swarmlet.manifests.kubernetes.pods import drafts_of
 from swarmlet.manifests.kubernetes.references import count_references
-from swarmlet.manifests.kubernetes.services import Service
+from swarmlet.manifests.kubernetes.services import Service, read_clients
 from swarmlet.model.names import is_node_name
 from swarmlet.model.requests import MOST_SECRET, DeployRequest
 from swarmlet.model.text import HIDDEN
@@ -144,6 +145,8 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
         top.at("kind").warn("is ignored because of --without")
     elif row.effect is Effect.WARNED:
         top.at("kind").warn(f"is ignored: {row.text}")
+        if key.kind == NETWORK_POLICY:
+            check_policy(top, namespace.pods)
     else:
         _check_names(key, top)
         result = _convert_kind(key, top, namespace)
@@ -196,6 +199,7 @@ def _convert_kind(key: Key, top: Part, namespace: Namespace) -> Converted:
         return Converted(secrets=_secrets(key, top))
     if key.kind == "Service":
         namespace.check(Service(key, top.at("spec")))
+        read_clients(top)
     elif key.kind == "Ingress":
         check_ingress(key, top, namespace)
     elif key.kind == "ConfigMap":

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.domains import is_network
+from swarmlet.manifests.domains import USUAL_ENTRY_POINTS, is_network
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.model.network_spec import Upstream
 
@@ -29,16 +29,23 @@ _VISITORS: Final = frozenset({"whitelist-source-range", "allowlist-source-range"
 #: Names that ask for what happens anyway.
 _SILENT: Final = frozenset(
     [
-        "ingress.class",
         "ingress.allow-http",
         "ssl-redirect",
         "force-ssl-redirect",
         "redirect-to-https",
-        "router.entrypoints",
         "router.tls",
         "router.tls.certresolver",
         "websocket-services",
     ]
+)
+#: The words in the names of the classes that controllers install for requests from anywhere.
+_PUBLIC_CLASS: Final = frozenset({
+    "apisix", "caddy", "cilium", "contour", "default", "external", "gce", "haproxy", "ingress", "istio",
+    "kong", "nginx", "public", "swarmlet", "traefik",
+})  # fmt: skip
+_NOT_PUBLIC: Final = (
+    "{} may admit only some clients, but the cluster's proxy would serve this Ingress to all: remove it, and"
+    " to keep the Ingress private, add the annotation  nginx.ingress.kubernetes.io/allowlist-source-range"
 )
 _ONLY_GUARD: Final = (
     "and this annotation may be the app's only protection: add authentication to the app itself, and remove "
@@ -93,6 +100,10 @@ def settings_of(annotations: Part) -> Settings:
         is_of_controller = _CONTROLLER.search(prefix or name) is not None
         if name in _VISITORS:
             settings = settings._replace(visitors=_visitors(entry, settings.visitors))
+        elif name == "ingress.class":
+            check_class(entry)
+        elif name == "router.entrypoints":
+            _check_entry_points(entry)
         elif name in _PROTOCOL:
             settings = settings._replace(upstream=_upstream(entry))
         elif reason := _why_refused(name, entry.text(), is_of_controller=is_of_controller):
@@ -106,6 +117,28 @@ def settings_of(annotations: Part) -> Settings:
         elif is_of_controller:
             entry.warn("is ignored: the cluster's proxy does not support this setting")
     return settings
+
+
+def check_class(name: Part) -> None:
+    """Refuse the class of an Ingress unless it is known to be that of a public controller."""
+    if name and not {*name.text().lower().split("-")} <= _PUBLIC_CLASS:
+        name.refuse(_NOT_PUBLIC.format(f"the class {name.text()[:63]}"))
+
+
+def _check_entry_points(names: Part) -> None:
+    if USUAL_ENTRY_POINTS.isdisjoint(names.text().lower().replace(",", " ").split()):
+        names.refuse(_NOT_PUBLIC.format(f"the entry point {names.text()[:63]}"))
+
+
+def read_networks(entry: Part) -> tuple[str, ...]:
+    """Return the addresses and networks in a list, or in a text with commas; refuse any other value."""
+    text = " ".join(entry.texts()) if isinstance(entry.value, list) else entry.text()
+    networks = tuple(dict.fromkeys(text.replace(",", " ").split()))
+    if not 0 < len(networks) <= _MOST_VISITORS:
+        entry.refuse(f"the value must be 1 to {_MOST_VISITORS} addresses or networks, separated by commas")
+    elif wrong := next((text for text in networks if not is_network(text)), ""):
+        entry.refuse(f"{wrong[:45]!r} is not an IP address or network: write 192.168.0.0/16")
+    return networks
 
 
 def _why_refused(name: str, value: str, *, is_of_controller: bool) -> str:
@@ -127,11 +160,7 @@ def _upstream(entry: Part) -> Upstream | None:
 
 
 def _visitors(entry: Part, earlier: tuple[str, ...]) -> tuple[str, ...]:
-    visitors = tuple(dict.fromkeys(entry.text().replace(",", " ").split()))
-    if not 0 < len(visitors) <= _MOST_VISITORS:
-        entry.refuse(f"the value must be 1 to {_MOST_VISITORS} addresses or networks, separated by commas")
-    elif wrong := next((text for text in visitors if not is_network(text)), ""):
-        entry.refuse(f"{wrong[:45]!r} is not an IP address or network: write 192.168.0.0/16")
-    elif earlier and set(earlier) != set(visitors):
+    visitors = read_networks(entry)
+    if earlier and set(earlier) != set(visitors):
         entry.refuse("another annotation lists different client addresses: keep one of them")
     return visitors

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.domain_validation import needs_certificate
 from swarmlet.manifests.domains import normal_name, normal_path
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.ingress_annotations import Settings, settings_of
+from swarmlet.manifests.kubernetes.ingress_annotations import Settings, check_class, settings_of
 from swarmlet.manifests.kubernetes.names import Key, Manifest
 from swarmlet.manifests.kubernetes.object_reader import Part, part_of
 
@@ -82,6 +82,7 @@ def ingress_in(key: Key, top: Part) -> Ingress:
         )
         return Ingress(key)
     spec = top.check(tables.TOP).at("spec").required().check(tables.INGRESS)
+    check_class(spec.at("ingressClassName"))
     settings = settings_of(top.at("metadata", "annotations"))
     rules = [rule.check(tables.INGRESS_RULE) for rule in spec.at("rules").items()]
     entries = [entry.check(tables.INGRESS_TLS) for entry in spec.at("tls").items()]

@@ -14,7 +14,7 @@ from swarmlet.manifests.kubernetes.drafts import Draft, Sources
 from swarmlet.manifests.kubernetes.ingress_domains import set_domains
 from swarmlet.manifests.kubernetes.object_reader import Part, Topic
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.manifests.kubernetes.services import protocol_of, target_of
+from swarmlet.manifests.kubernetes.services import protocol_of, read_clients, target_of
 from swarmlet.manifests.kubernetes.steps import set_steps
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import LABEL_KEY, few, is_node_name
@@ -328,7 +328,9 @@ def _set_ports(draft: Draft) -> None:
         for port in service.ports if namespace.selected(service)[0].key == pod.key else ():
             published, target = service.published(port), target_of(port, pod)
             if published and target and service.selects_all(pod) and not namespace.holder_of(service, port):
-                entry = {"port": target, "publish": published} | protocol_of(port)
+                entry: dict[str, object] = {"port": target, "publish": published, **protocol_of(port)}
+                if clients := read_clients(namespace.objects[service.key].quiet()):
+                    entry["from"] = [*clients]
                 draft.add("ports", entry, pod.template.at("metadata", "labels"))
 
 

@@ -9,9 +9,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from swarmlet.manifests.kubernetes.ingress_annotations import read_networks
 from swarmlet.manifests.kubernetes.names import Key, host_names, is_usable_ip, service_variables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.model.admission import PRIVATE, Clients
 from swarmlet.model.network_spec import MOST_SERVICE_PORTS
 
 _PORTS: Final = range(1, 65536)
@@ -21,6 +23,9 @@ _SCHEMES: Final = {"http://": 80, "ws://": 80, "https://": 443}
 #: The labels that tell the pods of a StatefulSet apart.
 POD_NAME: Final = "statefulset.kubernetes.io/pod-name"
 _POD_INDEX: Final = "apps.kubernetes.io/pod-index"
+_SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
+#: An annotation, with its value, by which a cloud keeps a load balancer in a private network.
+_INTERNAL: Final = r"load-balancer-(internal=(?!false)|(type|scheme)=internal\Z)"
 
 #: A port of the coordinator, and whether it is of UDP.
 Place = tuple[int, bool]
@@ -147,6 +152,17 @@ class Service:
         hosts = "|".join(map(re.escape, self.names))
         before = r"(?:(?P<scheme>\b[a-z]{1,16}://)|(?<![\w./-]))"
         return rf"{before}(?P<host>{hosts})(?::(?P<port>[0-9]{{1,5}}))?(?![\w.:@-])"
+
+
+def read_clients(top: Part) -> Clients:
+    """Return the clients that the published ports of a Service admit; none for the default."""
+    annotations = top.at("metadata", "annotations")
+    if ranges := top.at("spec", "loadBalancerSourceRanges") or annotations.at(_SOURCE_RANGES):
+        return read_networks(ranges)
+    marks = (
+        f"{name[:320]}={entry.text()[:40]}".lower() for name, entry in annotations.quiet().entries().items()
+    )
+    return PRIVATE if any(re.search(_INTERNAL, mark) for mark in marks) else ()
 
 
 def _port_name(port: Part) -> str:

@@ -78,13 +78,14 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "NetworkPolicy": KindRow(
         "networking.k8s.io",
         _warned(
-            "network policies are not enforced: pods can reach the Services of all namespaces, and "
-            "everything that their node can reach"
+            "pods can reach the Services of all namespaces, and everything that their node can reach; a "
+            "policy that limits peers or closes a declared port is refused"
         ),
     ),
     "Ingress": KindRow("networking.k8s.io", _kept("`domains` of the pods behind its Services")),
     "IngressClass": KindRow(
-        "networking.k8s.io", _warned("the cluster's proxy serves every Ingress, whatever its class")
+        "networking.k8s.io",
+        _warned("the cluster's proxy serves every Ingress whose class is known to be public"),
     ),
     "Gateway": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
     "HTTPRoute": KindRow("gateway.networking.k8s.io", _NO_GATEWAY),
@@ -339,7 +340,7 @@ INGRESS: Final[Mapping[str, Row]] = {
     "defaultBackend": _kept("serves `/` for the hosts of the Ingress, unless a rule does"),
     "tls": _kept("`certificate` and `key` of its `hosts`, while that Secret exists"),
     "backend": _refused("this field belongs to v1beta1: use  defaultBackend"),
-    **_silent("ingressClassName"),
+    "ingressClassName": _kept("the class of a public controller, such as `nginx`; any other is refused"),
 }
 INGRESS_RULE: Final[Mapping[str, Row]] = _silent("host http")
 INGRESS_HTTP: Final[Mapping[str, Row]] = _silent("paths")
@@ -363,16 +364,14 @@ SERVICE: Final[Mapping[str, Row]] = {
     ),
     "externalIPs": _warned("to open ports on the coordinator, use type LoadBalancer"),
     "loadBalancerIP": _warned("ports always open on the coordinator's addresses"),
-    "loadBalancerSourceRanges": _refused(
-        "a published port accepts connections from any address: restrict it with a firewall"
+    "loadBalancerSourceRanges": _kept(
+        "`from` of its published ports; `0.0.0.0/0` opens them to the internet on every coordinator"
     ),
     "clusterIP": _kept(
         "reachable from pods; an address that you set must be in `10.96.0.0/12` or `10.43.0.0/16`, or it "
         "gets a warning"
     ),
-    "externalTrafficPolicy": _warned(
-        "a program sees its clients' real addresses only if its node has the  ports  permission", "Cluster"
-    ),
+    "externalTrafficPolicy": _warned("every coordinator forwards the port to pods on all nodes", "Cluster"),
     "internalTrafficPolicy": _warned(
         "connections prefer pods on the same node, but can go to any pod", "Cluster"
     ),

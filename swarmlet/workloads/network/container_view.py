@@ -17,15 +17,10 @@ from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.socket_helper import FAILURES, SocketHelper, reason_of
 from swarmlet.workloads.network.addresses import MIRROR, with_first_number, with_names
 from swarmlet.workloads.network.application import RETRY_S, Parts
+from swarmlet.workloads.network.visitors import Visitors
 
-#: The address at which a container sees visitors arrive, which no host has (RFC 7600).
-VISITED: Final = "192.0.0.8"
-#: Lets the kernel choose a port when it connects, so that it can use one again soon (ip(7)).
-_BIND_ADDRESS_NO_PORT: Final = 24
 #: The container can write to its hosts file; a larger one is left alone.
 _MOST_HOSTS: Final = 256 * 1024
-#: Seconds for which visitors wait for a helper; later ones arrive under the node's address until it runs.
-_INVITE_S: Final = 3.0
 
 
 class ContainerView:
@@ -39,17 +34,15 @@ class ContainerView:
         #: The container's address in each network; ``None`` until that is known.
         self.addresses: dict[str, str] | None = None
         self.sockets: SocketTable | None = None
-        #: Why the agent cannot look into it, and why it does not see its visitors.
-        self.trouble = self.visitors_trouble = ""
+        #: Why the agent cannot look into it.
+        self.trouble = ""
         self._hosts: int | None = None
         self._routed = frozenset[str]()
         #: The names outside the cluster that its hosts file has had.
         self.external_names: set[str] = set()
         self._written: Mapping[str, str] | None = None
         self._looking: asyncio.Task[None] | None = None
-        self._visitors: SocketHelper | None = None
-        self._inviting: asyncio.Task[None] | None = None
-        self._invite_after = self._wait_until = 0.0
+        self.visitors = Visitors(run, parts)
 
     def look(self, *, inside: bool, networks: frozenset[str] = frozenset()) -> None:
         """Begin to find its addresses; with ``inside`` also its sockets and its hosts file.
@@ -73,33 +66,15 @@ class ContainerView:
                 os.ftruncate(self._hosts, os.pwrite(self._hosts, after, 0))
             self._written = names
 
-    async def visitor_socket(self, address: str) -> socket.socket | None:
-        """Return a socket in its network that has a visitor's address; the first call starts a helper."""
-        if self._visitors is None or self._visitors.ended.done():
-            now = asyncio.get_running_loop().time()
-            if self._inviting is None or self._inviting.done():
-                if now < self._invite_after:
-                    return None
-                self._inviting, self._wait_until = self._parts.spawn(self._invite()), now + _INVITE_S
-            await asyncio.wait([self._inviting], timeout=max(0.0, self._wait_until - now))
-        if self._visitors is None:
-            return None
-        with contextlib.ExitStack() as unfinished:
-            made = unfinished.enter_context(await self._visitors.tcp_socket(socket_helper.TRANSPARENT))
-            made.setsockopt(socket.IPPROTO_IP, _BIND_ADDRESS_NO_PORT, 1)
-            made.bind((address, 0))
-            unfinished.pop_all()
-        return made
-
     def close(self) -> None:
         """Let go of the network. A helper that is starting ends when it has started."""
         self._is_closed = True
-        for held in (self.sockets, self._visitors):
-            if held is not None:
-                held.close()
+        self.visitors.close()
+        if self.sockets is not None:
+            self.sockets.close()
         if self._hosts is not None:
             os.close(self._hosts)
-        self.sockets = self._visitors = self._hosts = None
+        self.sockets = self._hosts = None
 
     async def _look(self, networks: frozenset[str], *, inside: bool) -> None:
         pause_s = RETRY_S[0]
@@ -144,21 +119,6 @@ class ContainerView:
             await helper.configure(netlink.further_address(netlink.LOOPBACK, source))
         for network in networks:
             await helper.configure(netlink.on_link(await helper.interface(), network, source))
-
-    async def _invite(self) -> None:
-        _, name = helper_names(self._run.container_id)
-        self._visitors = None
-        try:
-            with contextlib.ExitStack() as unfinished:
-                helper = await self._parts.helpers.beside(self._holder, name, configures=True)
-                unfinished.callback(helper.close)
-                await helper.configure(*netlink.answers_stay_here(VISITED))
-                unfinished.pop_all()
-            self._visitors, self.visitors_trouble = helper, ""
-        except FAILURES as failure:
-            self.visitors_trouble = reason_of(failure)
-            self._invite_after = asyncio.get_running_loop().time() + RETRY_S[1]
-        self._settle()
 
     def _settle(self) -> None:
         if self._is_closed:

@@ -12,9 +12,8 @@ from typing import Any, Final
 
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.link.network_messages import Member, Names, Route
-from swarmlet.link.stream_targets import PortTarget
+from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
 from swarmlet.model.network_spec import CLUSTER_IPS
-from swarmlet.model.spec import Isolation
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers import identity
 from swarmlet.workloads.containers.driver import Create, Created
@@ -22,7 +21,7 @@ from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.socket_helper import FAILURES, reason_of
 from swarmlet.workloads.driver_protocol import Run
 from swarmlet.workloads.network.application import RETRY_S, ApplicationAddresses, Parts
-from swarmlet.workloads.network.container_view import VISITED, ContainerView
+from swarmlet.workloads.network.container_view import ContainerView
 from swarmlet.workloads.network.table import is_own
 from swarmlet.workloads.streams.open_connections import RECENT_S, while_open
 from swarmlet.workloads.streams.stream_router import connected
@@ -156,8 +155,11 @@ class ContainerAddresses:
     def problems(self, member: Member | None, run: Run) -> Iterator[str]:
         """Yield sentences about what a container lacks."""
         view = self.view(run)
-        if view.visitors_trouble:
-            yield f"all clients appear to the container under one IP address: {view.visitors_trouble}"
+        if view.visitors.trouble:
+            yield (
+                "the container refuses clients from public addresses, and sees all others under one address:"
+                f" {view.visitors.trouble}"
+            )
         if member is None:
             return
         routes = self._parts.table.routes_of(member)
@@ -202,22 +204,18 @@ class ContainerAddresses:
         return ""
 
     async def dial(
-        self, member: Member | None, spec: WorkloadSpec, run: Run, target: PortTarget
+        self, member: Member | None, spec: WorkloadSpec, run: Run, target: PortTarget | DatagramsTarget
     ) -> socket.socket | None:
         """Return a connection to a container by a socket helper; ``None`` if this node makes it itself.
 
         Raises:
-            OSError: The container does not accept a connection by name.
+            OSError: The container does not accept a connection by name, or one of an outside client.
         """
         view, port = self.view(run), target.port or run.port or 0
-        # A VPN has its own routes and filters, and nothing enters the network of a strict container.
-        has_routes = (spec.container and spec.container.net_admin) or (
-            spec.together and spec.together.network_of
-        )
-        if target.visitor and spec.isolation is Isolation.DEFAULT and not has_routes:
-            with contextlib.suppress(OSError):  # the program may listen at its own address alone
-                if visitor := await view.visitor_socket(target.visitor):
-                    return await connected(visitor, (VISITED, port))
+        if isinstance(target, DatagramsTarget):
+            return await view.visitors.open_datagrams(spec, port)
+        if target.visitor:
+            return await view.visitors.connect(spec, target.visitor, port)
         if member is not None and target.by_name and (address := self._address(member, view)):
             helper = self._application(member.app).helper
             return None if helper is None else await connected(await helper.spare_socket(), (address, port))

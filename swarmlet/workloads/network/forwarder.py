@@ -19,6 +19,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link.engine import MOST_CONNECTIONS
 from swarmlet.link.happy_eyeballs import PAUSE_S, TRIES, Attempt, in_rounds
 from swarmlet.link.network_messages import Backend, Endpoint, NodePort, Route, route_ports
+from swarmlet.link.port_gate import Gate
 from swarmlet.link.port_shares import ShareKey
 from swarmlet.link.proxy_protocol import header_of, visitor_of
 from swarmlet.link.published_sockets import Acceptor, prepare, reset
@@ -66,13 +67,17 @@ class Forwarder:
         self._turns = Counter[Hashable]()
         self._shunned_until: dict[str, float] = {}
 
-    async def accept(self, server: socket.socket, share: ShareKey, serve: Serve) -> None:
-        """Let ``serve`` handle each connection to a socket, until cancelled."""
+    async def accept(
+        self, server: socket.socket, share: ShareKey, serve: Serve, gate: Gate | None = None
+    ) -> None:
+        """Let ``serve`` handle each connection to a socket that ``gate`` admits, until cancelled."""
         if server.family != socket.AF_UNIX:
             prepare(server)  # its connections inherit that
         while True:
             try:
-                await self._acceptor.run(server, share, lambda client: self._spawn(serve(client)))
+                await self._acceptor.run(
+                    server, share, lambda client: self._spawn(serve(client)), gate and (lambda: gate)
+                )
             except OSError:  # no descriptor is left
                 await asyncio.sleep(PAUSE_S)
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swarmlet.clock import SystemClock
 from swarmlet.link import network_messages as net
-from swarmlet.link.stream_targets import PortTarget
+from swarmlet.link.stream_targets import DatagramsTarget, PortTarget
 from swarmlet.model.network_spec import ADMIN_PORT
 from swarmlet.model.spec import Network
 from swarmlet.model.workload import MOST_PORTS, Assignment, Kind, WorkloadSpec, ends_by_itself, main_port
@@ -172,9 +172,13 @@ class NodeNetwork:
         open_ports = (known.get(key, {}).get(target.assignment_id, ()) for key in workloads for known in both)
         return target.by_name and not target.visitor and any(target.port in ports for ports in open_ports)
 
-    async def dial(self, assignment: Assignment, run: Run, target: PortTarget) -> socket.socket | None:
+    async def dial(
+        self, assignment: Assignment, run: Run, target: PortTarget | DatagramsTarget
+    ) -> socket.socket | None:
         """Return a connection to a replica from within its network, if it has one that a helper reaches."""
-        if assignment.spec.proxy:  # no user can ask for its configuration by name
+        if assignment.spec.proxy and isinstance(
+            target, PortTarget
+        ):  # no user can ask for its configuration by name
             is_open = target.port != ADMIN_PORT or target.by_name
             return self._of_proxies().dial(assignment.assignment_id, target.port or 0 if is_open else 0)
         if not _has_own_network(assignment.spec):

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import errno
 import os
+import select
 import socket
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
@@ -15,9 +16,11 @@ from swarmlet import _native
 from swarmlet.errors import SwarmletError
 from swarmlet.link.happy_eyeballs import PAUSE_S
 from swarmlet.link.network_messages import NodePort
+from swarmlet.link.port_gate import Gate
 from swarmlet.link.published_sockets import open_port
 from swarmlet.link.stream_targets import DatagramsTarget
 from swarmlet.model.address import ANY_IPV4
+from swarmlet.model.admission import choose_port_clients
 from swarmlet.system.port_holders import Use, holder_of, mark
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.network.forwarder import Forwarder
@@ -71,7 +74,7 @@ class NodePorts:
                         await self._pass_datagrams(server, row)
                     with mark(server.getsockname()[0], number, Use.NODE_PORT):
                         await self._forwarder.accept(
-                            server, number, partial(self._forwarder.to_port, row=row)
+                            server, number, partial(self._forwarder.to_port, row=row), _gate_of(row)
                         )
             except OSError as failure:
                 pause_s = _RETRY_S if row in self._states else PAUSE_S
@@ -90,16 +93,27 @@ class NodePorts:
                     await self._pass_to(server, row, assignment_id)
             await asyncio.sleep(PAUSE_S)
 
+    def _is_ready(self, row: NodePort, assignment_id: str) -> bool:
+        return assignment_id in self._forwarder.ready.get(row.workload_id, ())
+
     async def _pass_to(self, server: socket.socket, row: NodePort, assignment_id: str) -> None:
-        async with self._forwarder.open_target(DatagramsTarget(assignment_id, row.port.port)) as replica:
+        gate = _gate_of(row)
+        target = DatagramsTarget(assignment_id, row.port.port, gate.admits_outsiders())
+        async with self._forwarder.open_target(target) as replica:
             assert replica.sink is not None  # noqa: S101 - a port has a socket
             with socket.socket(fileno=os.dup(replica.sink)) as stream:
                 try:
-                    _native.listen_datagrams(stream.fileno(), server.fileno())
-                    while assignment_id in self._forwarder.ready.get(row.workload_id, ()):  # noqa: ASYNC110 - a restart takes longer
+                    gate.listen_datagrams(stream, server)
+                    hangup = select.poll()
+                    hangup.register(stream, select.POLLHUP)
+                    while self._is_ready(row, assignment_id) and not hangup.poll(0):  # noqa: ASYNC110 - a restart takes longer
                         await asyncio.sleep(PAUSE_S)
                 finally:
                     stream.shutdown(socket.SHUT_RDWR)  # which ends both native threads
+
+
+def _gate_of(row: NodePort) -> Gate:
+    return Gate(choose_port_clients(row.port, is_guarded=True, runs_here=True))
 
 
 def _why_closed(row: NodePort, failure: OSError) -> str:

@@ -14,7 +14,7 @@ from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
-from swarmlet.link.stream_targets import CommandTarget, DatagramsTarget, FilesTarget, PortTarget
+from swarmlet.link.stream_targets import CommandTarget, FilesTarget, PortTarget
 from swarmlet.model.exec_frames import Size
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads.driver_protocol import ExecSession, Run
@@ -32,25 +32,19 @@ Dial = Callable[[Run, PortTarget], Awaitable[socket.socket | None]]
 @contextlib.asynccontextmanager
 async def joined(
     run: Run,
-    target: DatagramsTarget | CommandTarget | FilesTarget,
+    target: CommandTarget | FilesTarget,
     spec: WorkloadSpec,
     is_ending: Callable[[], bool],
 ) -> AsyncIterator[StreamDescriptors]:
-    """Open a UDP port, a command or files of ``run``; ``is_ending`` says whether it was asked to end.
+    """Open a command or files of ``run``; ``is_ending`` says whether it was asked to end.
 
     Raises:
         SwarmletError: The target cannot be opened.
     """
-    if isinstance(target, DatagramsTarget):
-        stream = _datagrams_of(run, target.port, spec)
-    else:
-        from swarmlet.workloads import exec_session  # noqa: PLC0415 - rarely needed
+    from swarmlet.workloads import exec_session  # noqa: PLC0415 - rarely needed
 
-        session = await (
-            _files(run, target, spec) if isinstance(target, FilesTarget) else _command(run, target)
-        )
-        stream = exec_session.joined(run, session, spec.name, is_ending)
-    async with stream as descriptors:
+    session = await (_files(run, target, spec) if isinstance(target, FilesTarget) else _command(run, target))
+    async with exec_session.joined(run, session, spec.name, is_ending) as descriptors:
         yield descriptors
 
 
@@ -111,19 +105,23 @@ async def connected(connection: socket.socket, address: tuple[str, int]) -> sock
     return connection
 
 
-@contextlib.asynccontextmanager
-async def _datagrams_of(run: Run, port: int | None, spec: WorkloadSpec) -> AsyncIterator[StreamDescriptors]:
-    """Pass datagrams to a port of a replica, by default its own port.
+async def open_datagrams(
+    run: Run, port: int | None, spec: WorkloadSpec, outside: tuple[list[int], str, int] | None = None
+) -> socket.socket:
+    """Return a stream that passes datagrams to a port of a replica, by default its own port.
+
+    ``outside`` is the way of clients that are not private, as ``_native.connect_datagrams`` takes it.
 
     Raises:
         SwarmletError: ``SWL-519``: the replica has no such port.
     """
     host, port = await _place_of(run, port, spec, udp=True)
     here, there = socket.socketpair()
-    with here:
-        with there:
-            _native.connect_datagrams(there.fileno(), host, port)
-        yield StreamDescriptors(here.fileno(), here.fileno(), hung_up)
+    with there, contextlib.ExitStack() as unfinished:
+        unfinished.enter_context(here)
+        _native.connect_datagrams(there.fileno(), host, port, outside)
+        unfinished.pop_all()
+    return here
 
 
 async def _place_of(run: Run, port: int | None, spec: WorkloadSpec, *, udp: bool = False) -> tuple[str, int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import signal
 import subprocess
 import time
@@ -13,10 +14,12 @@ import pytest
 from swarmlet.coordinator.peers.port_relay import shares_ports
 from swarmlet.coordinator.port_proxy import PublishedPort, forwarded_ports
 from swarmlet.model.address import ANY_IPV4
+from swarmlet.model.admission import ANYONE, STAND_IN
 from swarmlet.model.spec import Port
 from tests.fakes.ports import free_port
 from tests.fakes.records import workload
 from tests.integration.harness import World, eventually
+from tests.integration.home import socket_on
 from tests.integration.hostile import seen_off
 from tests.integration.namespaces import Host, Network
 from tests.integration.network.test_publish import SERVER, fetch
@@ -70,9 +73,9 @@ def publish(world: World, replicas: int) -> int:
 
 def test_a_follower_leaves_out_ports_that_are_not_for_it() -> None:
     ports = (Port(publish=80), Port(publish=81, address="127.0.0.1"), Port(port=82, publish=82))
-    assert forwarded_ports([workload("web", port=82, ports=ports)]) == {(PublishedPort(80), False)}
+    assert forwarded_ports([workload("web", port=82, ports=ports)]) == {(PublishedPort(80), "", ANYONE)}
     of_ipv4 = workload("web", ports=(Port(publish=80, address=ANY_IPV4),))
-    assert forwarded_ports([of_ipv4]) == {(PublishedPort(80), True)}
+    assert forwarded_ports([of_ipv4]) == {(PublishedPort(80), ANY_IPV4, ANYONE)}
 
 
 def test_a_follower_leaves_the_ports_to_a_leader_on_its_own_machine() -> None:
@@ -119,6 +122,47 @@ def test_every_coordinator_passes_datagrams_also_after_the_leader_died(tmp_path:
         for name in set(NAMES) - {leader}:
             eventually(lambda name=name: echoes(far, group.hosts[name]), f"an answer from {name} alone", 90)
             assert "a published port is not served" not in group.members[name].output
+
+
+#: Answers each connection with the client that its PROXY header names.
+HEADER = """
+import os, socket
+server = socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"])))
+while True:
+    with server.accept()[0] as client:
+        head = client.recv(99)
+        client.send(socket.inet_ntoa(head[16:20]).encode() if head else b"")
+"""
+
+
+@pytest.mark.netns
+def test_a_follower_neither_admits_a_stranger_nor_makes_one_look_local(tmp_path: Path) -> None:
+    def ask(client: Host, address: str, port: int) -> str:
+        with socket_on(client) as connection, contextlib.suppress(OSError):
+            connection.settimeout(10)
+            connection.connect((address, port))
+            return connection.recv(99).decode()
+        return ""
+
+    with Network() as net, three(tmp_path, [net.host(name) for name in NAMES]) as group:
+        far = net.host("far")
+        group.device("pi", token=group.token(), host=far)
+        group.wait_state("pi", "ready")
+        ports = [
+            {"publish": 8001, "proxy_protocol": True},
+            {"publish": 8002, "proxy_protocol": True, "from": "anyone"},
+        ]
+        web = {"command": ["/usr/bin/python3", "-c", HEADER], "ports": ports, "update": {"healthy_for": "0s"}}
+        (file := tmp_path / "web.json").write_text(json.dumps({"workloads": {"web": web}}))
+        group.stratoswarm_ok("deploy", str(file))
+        far.add_address("93.184.216.99/24")
+        for number, (name, host) in enumerate(group.hosts.items(), 1):
+            host.add_address(f"{(public := f'93.184.216.{number}')}/24")
+            is_leader = name == group.leader()
+            seen = eventually(lambda public=public: ask(far, public, 8002), f"an answer from {name}", 60)
+            assert seen == ("93.184.216.99" if is_leader else STAND_IN)
+            eventually(lambda host=host: ask(far, host.address, 8001), f"a private answer from {name}", 60)
+            assert ask(far, public, 8001) == ""
 
 
 @pytest.mark.proof("ports")

@@ -133,6 +133,28 @@ def test_a_local_name_is_announced_and_served_with_and_without_the_own_authority
     assert cluster.visitor.address in subprocess.run(words, capture_output=True, text=True, check=True).stdout
 
 
+def test_a_private_name_and_a_list_of_clients_admit_no_stranger_not_even_through_a_tunnel(
+    cluster: Home,
+) -> None:
+    cluster.host("gate").add_address("93.184.216.34/24")
+    cluster.host("stranger").add_address("93.184.216.99/24")
+    stranger = Visitor(cluster.host("stranger"), "93.184.216.34", cluster.authority.root)
+    assert [stranger.ask(url).status for url in ("http://shop.local", SHOP)] == [403, 200]
+    assert domain(cluster, "http://shop.local")["admits"] == ["private"]
+    assert "http://shop.local is served to private networks only" in cluster.stratoswarm_ok("why", "web")
+    tunnel = Visitor(cluster.desk, cluster.visitor.address, cluster.authority.root)
+    for url in ("http://shop.local", f"{SHOP}/admin"):
+        assert tunnel.ask(url).status == 200
+        for header in ("X_Forwarded_For", "Forwarded", "X_Real_IP", "CF_Connecting_IP"):
+            answer = tunnel.ask(url, **{header: "93.184.216.99"})
+            assert (answer.status, b"--behind" in answer.body) == (403, True)
+    opened = shop()
+    opened["workloads"]["web"]["domain"][1] = {"name": "shop.local", "from": "anyone"}
+    cluster.deploy(opened)
+    assert stranger.ask("http://shop.local").status == 200
+    cluster.deploy(shop())
+
+
 def test_a_front_proxy_is_trusted_only_where_it_is_named_and_a_routers_name_can_be_private(
     cluster: Home,
 ) -> None:
@@ -165,6 +187,11 @@ def test_a_front_proxy_is_trusted_only_where_it_is_named_and_a_routers_name_can_
     cluster.stratoswarm_ok("domains", "on", "--behind", "10.77.0.1", "--private", "Fritz.Box")
     until_served(cluster, "http://wiki.fritz.box")
     assert cluster.visitor.ask("http://wiki.fritz.box").json["name"] == "box"
+    assert [front.ask(f"http://{name}", **passed).status for name in ("wiki.fritz.box", "shop.local")] == [
+        200,
+        403,
+    ]
+    assert front.ask("http://shop.local", X_Forwarded_For="192.168.1.9").status == 200
     seen = front.ask(plain, **passed).json
     assert seen["x-forwarded-for"] == seen["x-real-ip"] == "203.0.113.9"
     assert (seen["x-forwarded-proto"], seen["x-forwarded-host"]) == ("https", "shop.example.com")

@@ -41,6 +41,8 @@ def test_the_port_of_an_app_at_home_is_shown_on_the_public_coordinator(home: Hom
     shown = subprocess.check_output(home.desk.command(["ip", "-j", "link"]))
     card = next(link["ifname"] for link in json.loads(shown) if link["link_type"] == "ether")
     subprocess.run(home.desk.command(["ip", "addr", "add", f"{PUBLIC}/32", "dev", card]), check=True)
+    assert f"on {desk}, port 8080 would be open to private networks only" in home.deploy(file, "--dry-run")
+    web["ports"][0]["from"] = "anyone"
     said = home.deploy(file, "--dry-run")
     assert (
         f"port 8080 would be open on {desk} at the public address {PUBLIC} (this machine is the coordinator)"

@@ -49,8 +49,11 @@ def test_the_header_of_a_real_connection_names_the_client_first() -> None:
         ("127.0.0.2", ""),
         ("::ffff:127.0.0.1", ""),
         ("::1", ""),
-        ("2001:db8::7", ""),
+        ("fd00::7", ""),
+        ("2001:db8::7", "192.88.99.1"),
     ],
 )
-def test_a_container_sees_a_visitor_s_address_unless_that_is_loopback_or_ipv6(source, shown) -> None:
+def test_a_container_sees_a_visitor_s_address_or_a_stand_in_unless_the_visitor_is_local(
+    source, shown
+) -> None:
     assert visitor_of(accepted(source)) == shown

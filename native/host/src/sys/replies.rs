@@ -3,8 +3,8 @@
 //! The kernel would choose the source by its routes, and a client ignores an answer from another address.
 
 use std::io;
-use std::mem::{size_of, zeroed};
-use std::net::SocketAddr;
+use std::mem::{offset_of, size_of, zeroed};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 
 use socket2::{SockAddr, SockAddrStorage};
@@ -28,6 +28,30 @@ struct PacketInfo {
 pub struct Sender {
     address: SocketAddr,
     asked: PacketInfo,
+}
+
+impl Sender {
+    /// Returns the peer at `address`, to which this machine sends from `source`.
+    pub fn new(address: SocketAddr, source: Ipv4Addr) -> Self {
+        let asked = PacketInfo {
+            length: offset_of!(PacketInfo, words) + size_of::<libc::in_pktinfo>(),
+            level: libc::IPPROTO_IP,
+            kind: libc::IP_PKTINFO,
+            words: [0, u32::from_ne_bytes(source.octets()), 0, 0, 0, 0],
+        };
+        Self { address, asked }
+    }
+
+    /// Returns the sender's address.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Returns the destination of the datagram, if a socket of IPv4 with `IP_PKTINFO` received it.
+    pub fn destination(&self) -> Option<Ipv4Addr> {
+        let [_, _, destination, ..] = self.asked.words;
+        (self.asked.kind == libc::IP_PKTINFO).then(|| destination.to_ne_bytes().into())
+    }
 }
 
 fn header(
@@ -82,6 +106,23 @@ pub fn receive_from(socket: &impl AsRawFd, buffer: &mut [u8]) -> io::Result<(usi
 /// # Errors
 /// As sendmsg(2).
 pub fn reply(socket: &impl AsRawFd, data: &[u8], to: &Sender) -> io::Result<()> {
+    match send_from(socket, data, to) {
+        Err(cause) if cause.kind() != io::ErrorKind::WouldBlock => {
+            let asked = PacketInfo {
+                length: 0,
+                ..to.asked
+            };
+            send_from(socket, data, &Sender { asked, ..*to })
+        }
+        sent => sent,
+    }
+}
+
+/// Sends a datagram from the address that `to` asked, and from no other.
+///
+/// # Errors
+/// As sendmsg(2).
+pub fn send_from(socket: &impl AsRawFd, data: &[u8], to: &Sender) -> io::Result<()> {
     let address = SockAddr::from(to.address);
     let mut text = libc::iovec {
         iov_base: data.as_ptr().cast_mut().cast(),
@@ -89,13 +130,7 @@ pub fn reply(socket: &impl AsRawFd, data: &[u8], to: &Sender) -> io::Result<()> 
     };
     let mut message = header(&mut text, address.as_ptr().cast_mut(), address.len());
     message.msg_control = (&raw const to.asked).cast_mut().cast();
-    let mut send = |control: usize| {
-        message.msg_controllen = control.min(size_of::<PacketInfo>()) as _;
-        // SAFETY: the kernel only reads the data, the address and the control message, which live for the call.
-        check_long(unsafe { libc::sendmsg(socket.as_raw_fd(), &message, 0) } as _).map(drop)
-    };
-    match send(to.asked.length) {
-        Err(cause) if cause.kind() != io::ErrorKind::WouldBlock => send(0),
-        sent => sent,
-    }
+    message.msg_controllen = to.asked.length.min(size_of::<PacketInfo>()) as _;
+    // SAFETY: the kernel only reads the data, the address and the control message, which live for the call.
+    check_long(unsafe { libc::sendmsg(socket.as_raw_fd(), &message, 0) } as _).map(drop)
 }

@@ -152,6 +152,12 @@ def add_options(parser: Parser) -> None:
         " a port on the node itself, use  host:  in a deploy file",
     )
     add(
+        "--public",
+        action="store_true",
+        help="let anyone reach the published ports; by default a machine that does not run the workload"
+        " admits only clients from private networks",
+    )
+    add(
         "--domain",
         dest="domains",
         **_MANY,

@@ -24,7 +24,8 @@ from swarmlet.manifests.short_forms import (
     scratch_megabytes,
     scratch_of,
 )
-from swarmlet.model.spec import TMP_BYTES, Mode
+from swarmlet.model.admission import ANYONE
+from swarmlet.model.spec import TMP_BYTES, Mode, Port
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -50,6 +51,7 @@ def build_request(
             f"--outputs {path} is read as one path that contains a comma; repeat --outputs for several paths"
         )
     fields |= _secrets(args)
+    fields |= _public_ports(args.ports) if args.public else {}
     fields |= _steps(args.before, kind)
     if args.count is not None:
         if args.replicas != 1:
@@ -94,6 +96,15 @@ def _check_program(args: argparse.Namespace, command: tuple[str, ...]) -> None:
         option = "--python" if args.image.endswith(".py") else "--source"
         hint = f"stratoswarm run {option} {shlex.quote(args.image)}"
         raise usage_error(f"{args.image} is a local file, but an image name is expected here", hint)
+
+
+def _public_ports(ports: list[Port]) -> dict[str, list[Port]]:
+    """Return the field of published ports that admit anyone."""
+    if not ports:
+        raise usage_error(
+            "--public applies to published ports, but there is none", "--public --publish 8000:80"
+        )
+    return {"ports": [msgspec.structs.replace(port, visitors=ANYONE) for port in ports]}
 
 
 def _is_script(image: str) -> bool:

@@ -12,7 +12,7 @@ from swarmlet.cli.output import legends, tables
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.client.deploy.ports import about_addresses, about_domain
+from swarmlet.client.deploy.ports import about_addresses, about_clients, about_domain
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, UsageError
 from swarmlet.model.brief_views import shown_state
@@ -58,6 +58,8 @@ def _show_state(item: WorkloadView, render: Renderer) -> None:
     render.out(f"{item.name} is {shown_state(item)}" + (f": {item.reason}" if item.reason else ""))
     if item.reached and item.running:
         render.out(f"{item.name} {about_addresses(item, item.reached)}")
+        for line in about_clients(item.admits or {}):
+            render.out(line)
     for line in about_network(item.network) if item.network else ():
         render.out(line)
 

@@ -24,6 +24,7 @@ from swarmlet.model.workload import (
     for_node,
     host_paths,
     is_service,
+    set_guard,
 )
 
 #: Lists of a specification whose order means nothing.
@@ -232,6 +233,11 @@ def _domains(before: WorkloadSpec, after: WorkloadSpec) -> str:
     return f"domains ({said})" if said else "domains"
 
 
+def _guarded(before: WorkloadSpec, after: WorkloadSpec) -> str:
+    """Return nothing unless ports or domains that admitted anyone get today's default."""
+    return "who can reach it" if after.guarded and set_guard(before).guarded else ""
+
+
 def _backup(before: WorkloadSpec, after: WorkloadSpec) -> str:
     old, new = (
         f"{one.schedule}, keeping {one.keep} in {one.folder}" if one and one.schedule else "no schedule"
@@ -243,6 +249,7 @@ def _backup(before: WorkloadSpec, after: WorkloadSpec) -> str:
 _DESCRIBE: Final = {
     "backup": _backup,
     "domains": _domains,
+    "guarded": _guarded,
     "container": _container,
     "pod": lambda _before, _after: "its Kubernetes details, such as labels",
     "together": _together,

@@ -15,6 +15,7 @@ from swarmlet.coordinator.views.exposures import Entrances, Machine, exposures
 from swarmlet.link.interfaces import own_addresses
 from swarmlet.model.address import is_loopback, parse_address
 from swarmlet.model.deployment_view import Exposure
+from swarmlet.model.network_spec import Proxy
 from swarmlet.model.records import NodeRecord
 from swarmlet.tokens.check import portless
 
@@ -51,6 +52,7 @@ class Survey:
             node.name,
             outer=(seen,) if seen and not is_loopback(seen) else (),
             opens_ports=opens_ports(self._cluster, uid) and not self._is_here(node),
+            is_leader=self._is_here(node),
         )
 
     def _is_here(self, node: NodeRecord) -> bool:
@@ -63,13 +65,19 @@ class Survey:
         own = tuple(
             one.address for one in sorted(own_addresses(), key=lambda one: (one.inner, not one.lasts))
         )
-        return Machine(own=own or ("127.0.0.1",), outer=self._services.hosts(), note=_COORDINATOR)
+        return Machine(
+            own=own or ("127.0.0.1",), outer=self._services.hosts(), note=_COORDINATOR, is_leader=True
+        )
 
     @cached_property
     def _entrances(self) -> Entrances:
         services, group = self._services, self._services.group
+        proxies = services.network.directory.proxies
+        options = (proxies and proxies[0].spec.proxy) or Proxy()
         if self._is_limited:
-            return Entrances(Machine(note="on the coordinator"), (), Machine(note="on the cluster's proxy"))
+            return Entrances(
+                Machine(note="on the coordinator"), (), Machine(note="on the cluster's proxy"), options
+            )
         local = sorted(name for name, node in self._by_name.items() if self._is_here(node))
         name = local[0] if local else group.own_name() if group else machine_name()
         followers = [
@@ -80,8 +88,7 @@ class Survey:
             )
             for other in (group.others() if group else ())
         ]
-        proxies = services.network.directory.proxies
         node = proxy_node(self._cluster, proxies)
         missing = Machine(note="the proxy has no node yet" if proxies else "domains are off")
         leader = self._here._replace(name=name, bind=services.publishing.bind)
-        return Entrances(leader, followers, self._machine(node) if node else missing)
+        return Entrances(leader, followers, self._machine(node) if node else missing, options)

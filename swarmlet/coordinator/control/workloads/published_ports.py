@@ -17,6 +17,8 @@ from swarmlet.coordinator.views.links import port_links
 from swarmlet.coordinator.views.network import misleading_services, network_view, why_names_fail
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.link.network_messages import Names
+from swarmlet.model.address import is_loopback
+from swarmlet.model.admission import choose_port_clients
 from swarmlet.model.brief_views import Link
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.records import WorkloadRecord
@@ -75,7 +77,7 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
     def remark(port: Port) -> str:
         if group is None or not group.others():
             return ""
-        is_forwarded = place_of(port) in dict(forwarded_ports([row]))
+        is_forwarded = any(one.port == place_of(port) for one in forwarded_ports([row]))
         return (
             "also at the other coordinators"
             if is_forwarded
@@ -85,7 +87,21 @@ def with_ports(services: Services, row: WorkloadRecord, view: WorkloadView) -> W
     is_open = hosts and not is_over(services.cluster, row)
     reached = reached_at(row.spec.ports, unserved, hosts, remark) if is_open else ""
     moved_to = services.publishing.agent_moved_to(row)
-    return replace(view, unserved=unserved, reached=reached or UNSET, agent_moved_to=moved_to or UNSET)
+    runs_here = bool(reached) and services.publishing.runs_here(row.workload_id)
+    admits = {
+        port.format_number(port.publish): choose_port_clients(
+            port, is_guarded=bool(row.spec.guarded), runs_here=runs_here
+        )
+        for port in row.spec.ports
+        if reached and port.publish and not is_loopback(port.address or "")
+    }
+    return replace(
+        view,
+        unserved=unserved,
+        reached=reached or UNSET,
+        admits=admits or UNSET,
+        agent_moved_to=moved_to or UNSET,
+    )
 
 
 def with_network(services: Services, row: WorkloadRecord, view: WorkloadView) -> WorkloadView:

@@ -43,7 +43,9 @@ export function Plan({ of: { app, items } }) {
 function Exposures({ of: changes }) {
   const all = changes.flatMap(({ name, exposes = [] }) => exposes.map((one) => ({ ...one, name })));
   /** @param {Exposure} one */
-  const reach = ({ kind, public: isPublic }) => (isPublic ? html`<${State} of="ailing" words="public address" />`
+  const reach = ({ kind, public: isPublic, admits }) => (admits.length > 0 && !admits.includes("anyone")
+    ? html`<${State} of="idle" words=${`${few(admits.map((one) => (one === "private" ? "private networks" : one)), 2)} only`} isPlain />`
+    : isPublic ? html`<${State} of="ailing" words="public address" />`
     : kind === "privilege" ? html`<${State} of="ailing" words="root on the node" />`
     : ["port", "domain"].includes(kind) && html`<${State} of="idle" words=${isPublic === false ? "private address" : "may be public"} isPlain />`);
   return html`<h2>What would be exposed or granted</h2>

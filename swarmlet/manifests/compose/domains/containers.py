@@ -13,6 +13,8 @@ from swarmlet.manifests.compose.ports import in_short
 from swarmlet.manifests.compose.storage.mounts import mount_of
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.model.address import is_ip
+from swarmlet.model.admission import PRIVATE, is_among
 
 TRAEFIK: Final = "Traefik"
 NGINX_PROXY: Final = "nginx-proxy"
@@ -24,6 +26,11 @@ _PROXIES: Final = {
     "acme-companion": _COMPANION,
     "letsencrypt-nginx-proxy-companion": _COMPANION,
     "caddy-docker-proxy": "caddy-docker-proxy",
+}
+#: The paths at which a proxy reads passwords, or settings that may ask for them.
+_CONFIGURATIONS: Final = {
+    TRAEFIK: r"\A/etc/traefik/?\Z|\.(ya?ml|toml)\Z|/(dynamic|rules|conf|config)[^/]*/?\Z",
+    NGINX_PROXY: r"/htpasswd|/vhost\.d|/conf\.d/.|/nginx\.conf\Z",
 }
 _KEYS: Final = ("deploy", "expose", "image", "label_file", "labels", "ports", "x-domain", "x-domains")
 _KEYS_OF_PROXY: Final = ("command", "entrypoint", "environment", "volumes")
@@ -57,6 +64,27 @@ def _tcp_ports(keys: Mapping[str, Value]) -> Iterator[int]:
         target = text_of(entry).rpartition(":")[2]
         if match := re.match(r"(?i)([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/tcp)?\Z", target):
             yield from (int(port) for port in match.groups() if port)
+
+
+def find_unread_guard(containers: Mapping[str, Container]) -> str:
+    """Return what may keep clients from all routes of a file's proxy, although no label shows it."""
+    for name, container in containers.items():
+        if not container.proxy:
+            continue
+        for mount in map(mount_of, items_of(container.keys.get("volumes"))):
+            if re.search(_CONFIGURATIONS.get(container.proxy, "(?!)"), mount.target) and (
+                mount.is_path or "htpasswd" in mount.target
+            ):
+                return f"{mount.target[:80]} of {name}"
+        addresses = [_address_of(entry) for entry in items_of(container.keys.get("ports"))]
+        if addresses and all(is_ip(address) and is_among(address, PRIVATE) for address in addresses):
+            return f"the address {addresses[0]} of {name}"
+    return ""
+
+
+def _address_of(entry: Value) -> str:
+    """Return the address at which an entry of ``ports`` is published, if it names one."""
+    return text_of(in_short(entry)).rsplit(":", 2)[0].strip("[]")
 
 
 def replaceable(containers: Mapping[str, Container]) -> set[str]:

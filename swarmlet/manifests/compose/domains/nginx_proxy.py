@@ -6,10 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from swarmlet.manifests.compose.domains.containers import NGINX_PROXY
 from swarmlet.manifests.compose.domains.routes import Container, Route
-from swarmlet.manifests.compose.storage.mounts import mount_of
-from swarmlet.manifests.values import items_of, text_of
+from swarmlet.manifests.values import text_of
 from swarmlet.model.network_spec import Upstream
 
 _PROTOCOLS: Final = {"": Upstream.HTTP, "http": Upstream.HTTP, "https": Upstream.HTTPS, "grpc": Upstream.H2C}
@@ -20,7 +18,6 @@ _USUAL_PORT: Final = 80
 
 def nginx_routes(containers: Mapping[str, Container]) -> Iterator[Route]:
     """Yield a route for each ``VIRTUAL_HOST`` of the services."""
-    guard = next(_guards(containers), "")
     for name, container in containers.items():
         if text_of(several := container.env.get("VIRTUAL_HOST_MULTIPORTS")) and several:
             yield Route(name, several, "VIRTUAL_HOST_MULTIPORTS", "").refused(
@@ -28,7 +25,6 @@ def nginx_routes(containers: Mapping[str, Container]) -> Iterator[Route]:
             )
         elif hosts := container.env.get("VIRTUAL_HOST"):
             route = _with_variables(Route(name, hosts, "VIRTUAL_HOST"), container)
-            route = route.guarded(guard) if guard else route
             for host in re.findall(r"[^\s,]+", text_of(hosts)):
                 is_pattern = host.startswith("~") or host.endswith("*")
                 yield (
@@ -52,12 +48,3 @@ def _with_variables(route: Route, container: Container) -> Route:
     if destination and destination != route.path:
         route = route.refused("VIRTUAL_DEST rewrites the path, which is not supported")
     return route if access in {"", "external"} else route.guarded("NETWORK_ACCESS")
-
-
-def _guards(containers: Mapping[str, Container]) -> Iterator[str]:
-    """Yield the mounts of nginx-proxy that hold passwords, or the user's own settings for hosts."""
-    for name, container in containers.items():
-        for entry in items_of(container.keys.get("volumes")) if container.proxy == NGINX_PROXY else ():
-            mount = mount_of(entry)
-            if "/htpasswd" in mount.target or (mount.is_path and "/vhost.d" in mount.target):
-                yield f"{mount.target[:80]} of {name}"

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from swarmlet.manifests.compose.domains.containers import TRAEFIK
 from swarmlet.manifests.compose.domains.routes import Container, Route
 from swarmlet.manifests.compose.domains.traefik_rules import matches_of
 from swarmlet.manifests.document import Value
+from swarmlet.manifests.domains import USUAL_ENTRY_POINTS
 from swarmlet.manifests.values import items_of, text_of
 from swarmlet.model.network_spec import MOST_DOMAINS, Upstream
 
@@ -21,6 +22,8 @@ _TRUE: Final = frozenset({"1", "t", "true"})
 _OF_ROUTER: Final = frozenset({
     "entrypoints", "middlewares", "observability", "priority", "rule", "rulesyntax", "service", "tls",
 })  # fmt: skip
+#: The address of an entry point at one of these ports on all interfaces.
+_PUBLIC_ADDRESS: Final = r"(0\.0\.0\.0|\[::\])?:(80|443)(/tcp)?\Z"
 _PORT: Final = "loadbalancer.server.port"
 _SCHEME: Final = "loadbalancer.server.scheme"
 _REDIRECT: Final = frozenset({"redirectscheme.scheme", "redirectscheme.permanent", "redirectscheme.port"})
@@ -65,6 +68,7 @@ class _Labels:
             for name, text in settings.items()
             if name.startswith("entrypoints.") and name.endswith(".http.middlewares")
         ]
+        self._settings = settings
         self._services = {name: _section(one, "services") for name, one in self._containers.items()}
         self._owners: defaultdict[str, list[str]] = defaultdict(list)
         self._middlewares: dict[str, dict[str, str]] = {}
@@ -105,6 +109,8 @@ class _Labels:
         if other := next((key for key in options if key.partition(".")[0] not in _OF_ROUTER), None):
             return route.guarded(f"the router option {other[:63]}")
         entry_points = set(_words(text_of(options.get("entrypoints"))))
+        if guard := self._guard_of(entry_points, _own(text_of(options.get("tls.options")).strip().lower())):
+            return route.guarded(guard)
         names = _words(text_of(options.get("middlewares")))
         for entry_point, before in self._of_entry_points:
             names += before[: _MOST_OPTIONS + 1] if entry_point in entry_points or not entry_points else ()
@@ -120,6 +126,31 @@ class _Labels:
             else:
                 return route.guarded(f"the middleware {name[:63]}")
         return route
+
+    def _guard_of(self, entry_points: Collection[str], tls_options: str) -> str:
+        """Return the TLS options or the entry point by which Traefik may keep clients from a router."""
+        if tls_options not in {"", "default"}:  # they may ask for client certificates
+            return f"the TLS configuration {tls_options[:63]}"
+        for name, text in self._settings.items():
+            entry_point = name.removeprefix("entrypoints.").removesuffix(".http.tls.options")
+            is_used = entry_point in entry_points or not entry_points
+            if (
+                name == f"entrypoints.{entry_point}.http.tls.options"
+                and is_used
+                and not tls_options
+                and text != "default"
+            ):
+                return f"the TLS configuration {text[:63]}"
+        if entry_points and not any(map(self._is_public, entry_points)):
+            return f"the entry point {min(entry_points)[:63]}"
+        return ""
+
+    def _is_public(self, entry_point: str) -> bool:
+        """Return whether an entry point is known to take the requests that the cluster's proxy gets."""
+        address = self._settings.get(f"entrypoints.{entry_point}.address")
+        return (
+            entry_point in USUAL_ENTRY_POINTS if address is None else bool(re.match(_PUBLIC_ADDRESS, address))
+        )
 
     def _with_service(self, route: Route, name: str) -> Route:
         """Return a route with the service, port and protocol behind the Traefik service ``name``."""

@@ -13,6 +13,7 @@ import msgspec
 from swarmlet.manifests import body
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.domains.caddy import caddy_routes
+from swarmlet.manifests.compose.domains.containers import find_unread_guard
 from swarmlet.manifests.compose.domains.nginx_proxy import nginx_routes
 from swarmlet.manifests.compose.domains.routes import Container, Route
 from swarmlet.manifests.compose.domains.selection import Requests, choose, narrowed
@@ -91,6 +92,8 @@ def implied_domains(
             )
         )
         return {}
+    if guard := find_unread_guard(containers):
+        routes = [route if route.host == "" else route.guarded(guard) for route in routes]
     # A route that is not translated still guards its requests against those of other services.
     routes = [
         route if route.service in wanted else route.refused("the service is replaced by the cluster's proxy")

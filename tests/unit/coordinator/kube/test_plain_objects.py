@@ -77,8 +77,12 @@ async def test_an_immutable_object_takes_labels_and_no_other_values(tmp_path, ki
 
 async def test_an_object_without_effect_says_so_whenever_it_is_read(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
-        await kube.create(thing("NetworkPolicy", "closed", spec={"podSelector": {}}))
-        shown = (await kube.ok("GET", "NetworkPolicy/closed")).body["metadata"]["annotations"]
+        closed = await kube.send(
+            "POST", "NetworkPolicy", thing("NetworkPolicy", "closed", spec={"podSelector": {}})
+        )
+        assert "network policies are not enforced" in closed.body["message"]
+        await kube.create(thing("NetworkPolicy", "open", spec={"podSelector": {}, "ingress": [{}]}))
+        shown = (await kube.ok("GET", "NetworkPolicy/open")).body["metadata"]["annotations"]
         assert "reach the Services of all namespaces" in shown["swarmlet/has-no-effect"]
 
 

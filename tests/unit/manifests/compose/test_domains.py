@@ -404,3 +404,62 @@ def test_a_long_text_takes_linear_time(piece: str) -> None:
     text = (piece * 150_000)[:150_000].replace("ü", "u")
     assert max(seconds_of(read, text) for read in readers) < 2
     assert seconds_of(as_short_form, piece * 150_000) < 2
+
+
+def own_traefik(*command: str, **keys: Any) -> dict[str, Any]:
+    return {"image": "traefik:v3", "command": [*command], **keys}
+
+
+@pytest.mark.parametrize(
+    ("labels", "proxy", "guard"),
+    [
+        (["routers.r.entrypoints=vpn"], None, "the entry point vpn"),
+        (["routers.r.entrypoints=vpn,websecure"], None, ""),
+        (["routers.r.entrypoints=edge"], own_traefik("--entrypoints.edge.address=:443"), ""),
+        (
+            ["routers.r.entrypoints=web"],
+            own_traefik("--entrypoints.web.address=10.8.0.1:80"),
+            "the entry point web",
+        ),
+        (
+            ["routers.r.tls.options=client-certificates@file"],
+            None,
+            "the TLS configuration client-certificates@file",
+        ),
+        (["routers.r.tls.options=default"], None, ""),
+        (
+            [],
+            own_traefik("--entrypoints.websecure.http.tls.options=mtls@file"),
+            "the TLS configuration mtls@file",
+        ),
+        ([], own_traefik(ports=["127.0.0.1:80:80", "100.64.0.7:443:443"]), "the address 127.0.0.1 of proxy"),
+        ([], own_traefik(ports=["127.0.0.1:8080:8080", "443:443"]), ""),
+        (
+            [],
+            own_traefik(volumes=["./vars:/etc/traefik/traefik.yml:ro"]),
+            "/etc/traefik/traefik.yml of proxy",
+        ),
+        ([], own_traefik(volumes=["certificates:/letsencrypt"]), ""),
+    ],
+)
+def test_a_route_that_traefik_may_keep_from_some_clients_gives_no_domain(labels, proxy, guard) -> None:
+    domains, warnings = deployed(web=router(HOST, *labels), **({"proxy": proxy} if proxy else {}))
+    assert domains["web"] == ([] if guard else ["a.de/"])
+    assert (f"{guard} is not supported, and may be the route's only protection" in warnings) is bool(guard)
+
+
+@pytest.mark.parametrize(
+    ("public", "expected"),
+    [(True, {80, 53}), ("${OPEN:-yes}", {80, 53}), ([53], {53}), (80, {80}), (False, set()), (None, set())],
+)
+def test_x_public_opens_all_ports_of_a_service_or_those_that_it_lists(public, expected) -> None:
+    bundle = bundle_of(web={"ports": ["8000:80", "53:53/udp"], "x-public": public, "x-proxy_protocol": [80]})
+    (web,) = bundle.requests[0].workloads
+    assert {port.port for port in web.ports if port.visitors == ("anyone",)} == expected
+    assert [bool(port.proxy_protocol) for port in web.ports] == [True, False]
+
+
+@pytest.mark.parametrize("public", [[8000], "everyone", {"port": 80}])
+def test_x_public_refuses_what_is_no_port_of_the_container(public) -> None:
+    (fault,) = bundle_of(web={"ports": ["8000:80"], "x-public": public}).faults
+    assert "must be true, or a port of the container" in fault.text
