@@ -1302,6 +1302,11 @@ class Code:
         "{path} has files on {node}, but is not shared, so {workload} would start with an empty volume instead",
         "nothing was started", "run  {command}  on {node} and deploy again; or, to start empty, mount a named volume instead of the path",
     )
+    COMPOSE_HAS_DATA: Final = _entry(
+        "SWL-660", UsageError, Exit.USAGE,
+        "Docker Compose has {data} for {app} on this machine, but this deployment would start {instead}",
+        NOTHING, "to bring that data into the cluster, {adopt}  or, to start {instead}, add  --no-adopt",
+    )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
         "SWL-700", UnreachableError, Exit.UNREACHABLE,

@@ -98,7 +98,6 @@ _SEVERAL = "--replicas N"
 _WITHIN = "omit this option, and use  sh -c 'cd DIRECTORY && ...'  as the command"
 
 _IN_A_FILE = "in a deploy file:  container: {{{}}}"
-_PROJECT = "COMPOSE_PROJECT_NAME=NAME stratoswarm deploy"
 
 #: Options of ``deploy``.
 DEPLOY: Final = {
@@ -106,8 +105,6 @@ DEPLOY: Final = {
     "--file": "stratoswarm deploy FILE",
     "--profile": "COMPOSE_PROFILES=NAME stratoswarm deploy",
     "--env-file": "COMPOSE_ENV_FILES=FILE stratoswarm deploy",
-    "-p": _PROJECT,
-    "--project-name": _PROJECT,
     "--build": "omit this option: each deploy builds the services that have  build:  and no  image:",
     "--force-recreate": "stratoswarm restart NAME",
     "--remove-orphans": "--prune",

@@ -100,9 +100,11 @@ class DeployKeywords(TypedDict, total=False):
     every: str | None
     in_place: bool
     namespace: str | None
+    no_adopt: bool
     no_copy: Sequence[str]
     overwrite: Sequence[str]
     privileged: bool
+    project_name: str | None
     prune: bool
     pull: bool
     spread: bool

@@ -20,12 +20,14 @@ NAME: Final = r"[A-Za-z_][A-Za-z0-9_.-]*"
 _WITH_COLON: Final = rf"\s*+{NAME}:(\s|[^=]*\Z)"
 _ESCAPED: Final = re.compile(r"""\\([nrt"\\$])""")
 _MEANT: Final = {"n": "\n", "r": "\r", "t": "\t"}
+_MEANT_BY_COMPOSE: Final = _MEANT | {"$": "$$"}
 
 
 def variables_of(text: str, environment: Mapping[str, str], *, of_compose: bool = False) -> dict[str, str]:
     """Return the variables in a file, one ``NAME=VALUE`` a line; the last of several with one name counts.
 
-    A file ``of_compose`` may have ``NAME: VALUE`` too.
+    A file ``of_compose`` may have ``NAME: VALUE`` too. Its escaped dollar signs become ``$$``, for the
+    caller that fills in its variables.
 
     Raises:
         UnclearError: A line has another form, or is ambiguous.
@@ -43,13 +45,15 @@ def variables_of(text: str, environment: Mapping[str, str], *, of_compose: bool 
         elif not equals or not name or any(map(str.isspace, name)) or is_bent(name):
             raise UnclearError(f"has no NAME=VALUE in line {number}")
         elif marks_of(trimmed(value)[:1]):
-            variables[name] = _quoted(trimmed(value), number, lines)
+            variables[name] = _quoted(
+                trimmed(value), number, lines, _MEANT_BY_COMPOSE if of_compose else _MEANT
+            )
         else:
             variables[name] = uncommented(value)
     return variables
 
 
-def _quoted(value: str, number: int, lines: Iterator[tuple[int, str]]) -> str:
+def _quoted(value: str, number: int, lines: Iterator[tuple[int, str]], meant: Mapping[str, str]) -> str:
     """Return the text between the first mark of ``value`` and the next of its kind, also from later lines."""
     end = _closing_index(value, 1)
     while end >= len(value):
@@ -64,7 +68,7 @@ def _quoted(value: str, number: int, lines: Iterator[tuple[int, str]]) -> str:
     between = value[1:end]
     if value[0] != '"':
         return between
-    return _ESCAPED.sub(lambda escaped: _MEANT.get(escaped[1], escaped[1]), between)
+    return _ESCAPED.sub(lambda escaped: meant.get(escaped[1], escaped[1]), between)
 
 
 def _closing_index(value: str, at: int) -> int:

@@ -11,6 +11,7 @@ from typing import Final
 from swarmlet.config.text_decoding import text_of as decoded
 from swarmlet.manifests.bundle import Bundle, Format
 from swarmlet.manifests.compose.project import Project
+from swarmlet.manifests.compose.to_deploy_file import PROJECT_NAME
 from swarmlet.manifests.document import MOST_BYTES, Value
 from swarmlet.manifests.facts import Facts
 from swarmlet.manifests.files import Files
@@ -92,7 +93,7 @@ def _with_option(option: str) -> str:
 def _is_same(kept: KeptFile, bundle: Bundle, facts: Facts, options: LoadOptions) -> bool:
     """Return whether a text asks for the same workloads without its folder, as the dashboard reads it."""
     files = Files(["-"], {"-": kept.text.encode()}, PastedFolder(kept.project or "unnamed", kept.variables))
-    pasted = load_file(files, {}, facts, options._replace(without=(), build=False))
+    pasted = load_file(files, {}, facts, options._replace(without=(), build=False, project_name=None))
     asked = [[(one.app, one.workloads) for one in each.requests] for each in (pasted, bundle)]
     return not pasted.faults and asked[0] == asked[1]
 
@@ -134,6 +135,8 @@ def _used_variables(project: Project) -> dict[str, str]:
             variables.read.update(name for name, given in pairs_of(value) if given.content is None)
         elif key == "profiles":
             variables.read.add("COMPOSE_PROFILES")
+    if "name" in parts_of(project.root):  # which the variable overrides
+        variables.read.add(PROJECT_NAME)
     whole = (one for path, one in project.env_files.items() if posixpath.normpath(path) == ".env")
     secrets = parts_of(parts_of(project.root).get("secrets")).values()  # also those that no service uses
     names = variables.read.union(*whole) - {text_of(parts_of(one).get("environment")) for one in secrets}

@@ -20,8 +20,10 @@ class LoadOptions(NamedTuple):
     build: bool = False
     use_shared: bool = False
     no_copy: Sequence[str] = ()
+    project_name: str | None = None
 
     @property
     def for_compose(self) -> str:
         """An option that is set and needs a Compose file, as it is typed; else nothing."""
-        return "--adopt" if self.adopt else "--in-place" if self.in_place else ""
+        options = {"--adopt": self.adopt, "--in-place": self.in_place, "--project-name": self.project_name}
+        return next((name for name, value in options.items() if value), "")

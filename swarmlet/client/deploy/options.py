@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from swarmlet.errors import usage_error
+from swarmlet.model.names import to_node_name
 
 
 class DeployOptions(NamedTuple):
@@ -32,6 +33,8 @@ class DeployOptions(NamedTuple):
         build: Build the images of all services that have ``build``, also those that name an image.
         use_shared: Copy volumes into the folders that were shared later, and mount those instead.
         no_copy: The paths of those folders that get no copy.
+        project_name: The app of a Compose file, whatever the file and its variables say.
+        no_adopt: Deploy without the data that Docker Compose has for the project on this machine.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -55,6 +58,8 @@ class DeployOptions(NamedTuple):
     build: bool = False
     use_shared: bool = False
     no_copy: Sequence[str] = ()
+    project_name: str | None = None
+    no_adopt: bool = False
 
 
 def checked(options: DeployOptions) -> DeployOptions:
@@ -65,6 +70,10 @@ def checked(options: DeployOptions) -> DeployOptions:
     """
     if options.together and options.spread:
         raise usage_error("--together and --spread cannot be combined", "remove one of them")
+    if options.adopt and options.no_adopt:
+        raise usage_error("--adopt and --no-adopt cannot be combined", "remove one of them")
+    if options.project_name is not None and not to_node_name(options.project_name):
+        raise usage_error("--project-name needs a name with letters or digits", "--project-name shop")
     if options.replace and not options.adopt:
         raise usage_error(
             "--replace requires --adopt", "remove --replace: a deployment always replaces what has changed"

@@ -16,7 +16,7 @@ from swarmlet.client.deploy import folder_volumes, image_fetch, kept_secrets, po
 from swarmlet.client.deploy.options import DeployOptions, checked
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Uploads
-from swarmlet.errors import Exit
+from swarmlet.errors import Exit, usage_error
 from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import few
@@ -25,6 +25,7 @@ from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
 if TYPE_CHECKING:
+    from swarmlet.client.deploy.cluster_facts import ClusterFacts
     from swarmlet.client.deploy.in_place import OwnNode
     from swarmlet.client.deploy.manifest_store import ObjectStore
     from swarmlet.client.deploy.reader import Source
@@ -97,6 +98,8 @@ def plan(
 
         store = ObjectStore(api, bundle.manifests, reporter, can_store=stores_objects)
         return Plan(bundle.requests, options, api, reporter, bundle, uploads, source, store)
+    if bundle.project and (written := bundle.project.overridden_name):
+        _refuse_second_name(source.facts, written, bundle.requests[0].app)
     request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
     if options.use_shared:
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
@@ -112,11 +115,21 @@ def plan(
 
         trial = replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
         adoption = Adoption(api, reporter, trial, replaces=options.replace, built=bundle.builds)
-    elif request.app_volumes:
+    elif request.app_volumes and not options.no_adopt:
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
-        compose_data_check.warn(api, request, reporter)
+        compose_data_check.refuse_left_data(api, request)
     return Plan((request,), options, api, reporter, bundle, uploads, source, adoption=adoption, node=node)
+
+
+def _refuse_second_name(facts: ClusterFacts, written: str, app: str) -> None:
+    """Refuse to create the app that ``.env`` names while the one that the file names has the data."""
+    apps = {item.spec.app for item in facts.all_workloads}
+    if written in apps and app not in apps:
+        raise usage_error(
+            f"the app {written} exists, but COMPOSE_PROJECT_NAME in .env would create an empty {app}",
+            f"remove the variable to update {written}, or add  -p {app}  to create a second app",
+        )
 
 
 def own_node(api: Api) -> OwnNode:

@@ -190,8 +190,5 @@ def _no_project(app: str, containers: Sequence[Container]) -> SwarmletError:
     others = sorted({container.labels[PROJECT] for container in containers})
     hint = "docker compose up -d  creates the project's containers, which --adopt needs to find the data"
     if others:
-        hint = (
-            f"if the project is one of {few(others, 5)}, set  COMPOSE_PROJECT_NAME  to that name. "
-            f"Otherwise  {hint}"
-        )
+        hint = f"if the project is one of {few(others, 5)}, pass that name with  -p. Otherwise  {hint}"
     return usage_error(f"Docker Compose has no containers for the project {app} on this machine", hint)

@@ -1,4 +1,4 @@
-"""Warns of a deployment that begins without the data that Docker Compose has of it on this machine."""
+"""Refuses a deployment that would begin without the data that Docker Compose has of it on this machine."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
-from swarmlet.client.reporter import Reporter
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, containers_of
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import DeployRequest
@@ -19,16 +18,22 @@ from swarmlet.system import portable
 _PATIENCE_S = 2.0
 
 
-def warn(api: Api, request: DeployRequest, reporter: Reporter) -> None:
-    """Warn if an application does not run yet, and Compose has newer data of it than the cluster."""
+def refuse_left_data(api: Api, request: DeployRequest) -> None:
+    """Refuse an application that does not run yet, if Compose has newer data of it than the cluster.
+
+    Raises:
+        SwarmletError: ``SWL-660``.
+    """
     if not portable.HAS_UNIX_SOCKETS:  # Windows, where no data can be adopted
         return
-    with contextlib.suppress(SwarmletError):
-        if notice := _notice(api, request, ComposeEngine(engine_socket(), _PATIENCE_S)):
-            reporter.warn(notice)
+    refusal = None
+    with contextlib.suppress(SwarmletError):  # this machine has no engine
+        refusal = _find_refusal(api, request, ComposeEngine(engine_socket(), _PATIENCE_S))
+    if refusal is not None:
+        raise refusal
 
 
-def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
+def _find_refusal(api: Api, request: DeployRequest, engine: ComposeEngine) -> SwarmletError | None:
     app = request.app
     mounting = [one for one in engine.containers() if one.mounts]
     containers, projects = containers_of(app, mounting), engine.projects_with_volumes()
@@ -38,10 +43,10 @@ def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
         name for name in projects if (to_node_name(name) or "").replace("-", "") == app.replace("-", "")
     )
     if not alike:
-        return ""
+        return None
     workloads = api.workloads.list().items
     if any(item.spec.app == app and not wait.is_over(item) for item in workloads):
-        return ""
+        return None
     names = {workload.name for workload in request.workloads}
     uses_ms = [
         volume.used_ms
@@ -52,19 +57,13 @@ def _notice(api: Api, request: DeployRequest, engine: ComposeEngine) -> str:
         first = (
             ""
             if any(one.labels[PROJECT] in alike for one in mounting)
-            else "docker compose up --no-start  and then  "
+            else "run  docker compose up --no-start  and "
         )
-        first += "" if app in map(to_node_name, alike) else f"COMPOSE_PROJECT_NAME={alike[0]} stratoswarm "
-        return (
-            f"Docker Compose has data for {app} on this machine, but this deployment starts without that "
-            f"data.  {first}deploy --adopt --replace  imports the data, and overwrites whatever the app has "
-            "written in the cluster by then"
-        )
+        name = "" if app in map(to_node_name, alike) else f"-p {alike[0]} "
+        adopt = f"{first}add  {name}--adopt"
+        return error(Code.COMPOSE_HAS_DATA, app=app, data="data", instead="empty", adopt=adopt)
     # After an adoption that went well, the containers ended before the cluster first used the data.
     if any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers):
-        return (
-            f"Docker Compose has run {app} on this machine since the cluster last started it, but this "
-            "deployment uses the cluster's older data.  deploy --adopt --replace  overwrites the cluster's "
-            "data with the data from Docker Compose"
-        )
-    return ""
+        instead, adopt = "with the cluster's older data", "add  --adopt --replace"
+        return error(Code.COMPOSE_HAS_DATA, app=app, data="newer data", instead=instead, adopt=adopt)
+    return None

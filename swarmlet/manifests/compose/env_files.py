@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from pathlib import PurePath
 from typing import Final, NamedTuple
 
 from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.manifests.budget import VALUES_OF_ENTRY, Budget, TooLargeError
-from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.document import Fault, Line
 from swarmlet.manifests.files import Folder
 from swarmlet.manifests.variables import raw_variables, variables_in
@@ -17,7 +15,6 @@ from swarmlet.model.names import few
 
 #: Most variables that one notice names.
 _NAMED: Final = 6
-_ESCAPED_VARIABLE: Final = r'(?m)^[\w .-]++= *+"[^\n]*\\\$[{A-Za-z_]'
 
 
 class DotEnv(NamedTuple):
@@ -91,6 +88,4 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
             "single quotes"
         )
         notices.append(Fault(1, PurePath(path).name, notice))
-    if re.search(_ESCAPED_VARIABLE, text):
-        notices.append(Fault(1, PurePath(path).name, Difference.DOLLAR.text))
     return variables

@@ -15,6 +15,7 @@ from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
 from swarmlet.manifests.compose.storage.known_paths import KnownPaths
+from swarmlet.manifests.compose.to_deploy_file import PROJECT_NAME
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import Files
@@ -85,8 +86,13 @@ class Project:
         self.paths = [*files.paths]
         if not files.is_whole and files.paths[0] != "-":
             self.paths += self._override(PurePath(files.paths[0]))
+        if options.project_name:
+            environment = {**environment, PROJECT_NAME: options.project_name}
         dotenv = env_files.read_dotenv(files.folder, environment, budget)
         self._environment = {**dotenv.variables, **environment}
+        self._is_named_by_dotenv = PROJECT_NAME not in environment and bool(
+            dotenv.variables.get(PROJECT_NAME)
+        )
         self._advice = self._advise() if dotenv.is_missing else ""
         self._lost, self._faults = dotenv.notices, dotenv.faults
         #: The files that the project's own files name, and that were read.
@@ -105,6 +111,11 @@ class Project:
     def environment(self) -> Mapping[str, str]:
         """All variables that the files may use."""
         return self._environment
+
+    @property
+    def overridden_name(self) -> str:
+        """The ``name`` of the file, if ``.env`` names the project too."""
+        return text_of(parts_of(self.root).get("name")) if self._is_named_by_dotenv else ""
 
     @property
     def env_files(self) -> dict[str, Mapping[str, str]]:
@@ -184,7 +195,7 @@ class Project:
     def _converted(self, privileged_too: Collection[str] = ()) -> to_deploy_file.Converted:
         lost, faults = list[Fault](), [*self._faults]
         missing = Missing(lost, faults, self._advice)
-        name = self._environment.get("COMPOSE_PROJECT_NAME", PurePath(self._folder.absolute(".")).name)
+        name = PurePath(self._folder.absolute(".")).name
         converted = to_deploy_file.convert(
             self.root,
             self._environment,

@@ -21,7 +21,7 @@ from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.host_access import KEYS
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt
-from swarmlet.manifests.compose.ports import Taken, with_free_ports, with_proxy_protocol
+from swarmlet.manifests.compose.ports import Taken, apply_port_options, with_free_ports
 from swarmlet.manifests.compose.refusals import services_among
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
@@ -34,7 +34,8 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.volumes import FolderCopy
 
-_PROJECT: Final = "COMPOSE_PROJECT_NAME"
+#: The variable that names the project; it overrides the file's ``name``.
+PROJECT_NAME: Final = "COMPOSE_PROJECT_NAME"
 
 
 class Converted(NamedTuple):
@@ -91,7 +92,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         root: The file, into which ``assembly.py`` has put what it includes and extends.
         variables: What ``${NAME}`` stands for.
         load: Returns the variables of an ``env_file``, raw or not; raises ``ValueError`` with what is wrong.
-        project: Its name, unless the file says another.
+        project: Its name, unless the variables or the file say another.
         missing: Gets the variables that are not set, and is asked for its report later.
         paths: The paths of this machine.
         taken: Returns the published ports that other applications than the named one have.
@@ -109,7 +110,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     missing = missing or Missing(lost, faults)
     budget = Budget()
     app = fill(top.get("name", Value(1, "name", project)), variables, missing, budget)
-    variables = _with_project(app, variables, lost if "name" in top else [])
+    if chosen := variables.get(PROJECT_NAME):
+        app = app._replace(content=to_node_name(chosen) or chosen)
+    variables = {**variables, PROJECT_NAME: chosen or text_of(app)}
     unwanted = services_among(services, without)
     lost += (services[name].fault("is not deployed because of --without") for name in unwanted)
     services = {name: service for name, service in services.items() if name not in unwanted}
@@ -151,8 +154,15 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         lost += unordered(readers)
     else:
         workloads = connected(workloads, readers, faults)
+    public = {
+        name: fill(value, variables, missing, budget)
+        for name, service in running.items()
+        if (value := parts_of(service).get("x-public"))
+    }
     workloads = {
-        to_node_name(name) or name: with_proxy_protocol(workload, readers[name].proxied, faults)
+        to_node_name(name) or name: apply_port_options(
+            workload, readers[name].proxied, public.get(name), faults
+        )
         for name, workload in with_names(workloads, readers, text_of(app)).items()
     }
     volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
@@ -254,13 +264,6 @@ def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
         else:
             place = f"{key} ({entries} of {len(services)} services)"
             yield Fault(first.line, place if entries else f"{key} of {len(services)} services", text)
-
-
-def _with_project(app: Value, variables: Mapping[str, str], lost: list[Fault]) -> Mapping[str, str]:
-    """Return the variables with that of Compose for the name of the application."""
-    if variables.get(_PROJECT, text_of(app)) != text_of(app):
-        lost.append(app.fault(f"sets the app name, and {_PROJECT} is ignored: remove one of them"))
-    return {_PROJECT: text_of(app), **variables}
 
 
 def _count(section: Value, running: Mapping[str, Value], budget: Budget) -> None:

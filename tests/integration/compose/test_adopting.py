@@ -72,7 +72,11 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
         compose("up", "-d")
         try:
             eventually(lambda: "70" in compose("logs"), "the project writing")
-            assert "starts without that data" in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
+            refused = world.stratoswarm("deploy", str(folder))
+            assert (refused.returncode, "SWL-660" in refused.stderr) == (2, True), refused.stderr
+            assert "add  --adopt  or, to start empty, add  --no-adopt" in refused.stderr
+            assert world.ask("/v1/workloads")["items"] == []
+            world.stratoswarm_ok("deploy", str(folder), "--dry-run", "--no-adopt")
             file.write_text(PROJECT.format(image=image, then="exit 3"))
             failed = world.stratoswarm("deploy", str(folder), "--adopt")
             assert (failed.returncode, " is running in Docker Compose again" in failed.stderr) == (

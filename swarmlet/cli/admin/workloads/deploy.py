@@ -39,6 +39,12 @@ def add_deploy(parser: Parser) -> None:
         " file in the current folder",
     )
     parser.add_argument(
+        "--project-name",
+        "-p",
+        metavar="NAME",
+        help="the app name for a Compose file; it overrides COMPOSE_PROJECT_NAME and the file's name",
+    )
+    parser.add_argument(
         "--dry-run", action="store_true", help="only show what would change, and on which nodes"
     )
     parser.add_argument(
@@ -103,6 +109,11 @@ def add_deploy(parser: Parser) -> None:
         "--adopt",
         action="store_true",
         help="move a project from Docker Compose on this machine into the cluster, with its data",
+    )
+    parser.add_argument(
+        "--no-adopt",
+        action="store_true",
+        help="deploy without the data that Docker Compose has for this project on this machine",
     )
     parser.add_argument(
         "--replace",

@@ -343,3 +343,33 @@ def test_names_and_ports_that_lead_nowhere_are_ignored(folder: Path, capsys, key
     write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, db: {{image: db}}}}")
     assert asked()["web"].together
     assert "is ignored: " in capsys.readouterr().err
+
+
+def test_the_name_of_a_project_has_the_precedence_of_compose(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def name(*words: str) -> tuple[str, str]:
+        (request,) = requests_of(NothingLent(), words)
+        return request.app, request.workloads[0].env["APP"]
+
+    services = "services: {web: {image: web, environment: [APP=$COMPOSE_PROJECT_NAME]}}"
+    write(folder, compose__yaml=services)
+    assert name() == ("shop", "shop")
+    write(folder, compose__yaml=f"name: notes\n{services}")
+    monkeypatch.setenv("COMPOSE_PROJECT_NAME", "")
+    assert name() == ("notes", "notes")
+    monkeypatch.delenv("COMPOSE_PROJECT_NAME")
+    write(folder, __env="COMPOSE_PROJECT_NAME=from-file")
+    assert name() == ("from-file", "from-file")
+    monkeypatch.setenv("COMPOSE_PROJECT_NAME", "notes_staging")
+    assert name() == ("notes-staging", "notes_staging")
+    assert name("-p", "typed") == ("typed", "typed")
+    assert "needs a name" in refused("-p", "")
+    write(folder, own__yaml="workloads: {web: {image: web}}")
+    assert "applies only to Compose files" in refused("-p", "typed", "own.yaml")
+
+
+def test_a_backslash_keeps_a_dollar_sign_between_double_quotes(folder: Path) -> None:
+    write(folder, compose__yaml="services: {web: {image: web, env_file: .env, environment: [COPY=$TOKEN]}}")
+    write(folder, __env='v=1\nTOKEN="\\$argon2id\\$v=19\\$salt $v"\n')
+    assert asked()["web"].env == {"v": "1", **dict.fromkeys(("TOKEN", "COPY"), "$argon2id$v=19$salt 1")}
